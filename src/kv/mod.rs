@@ -8,6 +8,7 @@
 //! Nothing here has a clock, a disk, the network, randomness or hash order: storage is a trait
 //! ([`crate::rows::Rows`]), time is what the leader stamped into the entry.
 
+pub mod acl;
 mod answer;
 mod command;
 pub mod decimal;

@@ -3,7 +3,7 @@
 use super::arguments::{Answer, is};
 use super::parsed::{Parsed, Resolved};
 use crate::kv::glob;
-use crate::kv::spec::{Found, Name, category, help, key_flags};
+use crate::kv::spec::{Found, category, help, key_flags};
 use crate::kv::{Reply, ReplyError};
 use bytes::Bytes;
 
@@ -76,13 +76,8 @@ fn keys(words: &[Bytes]) -> Answer<Vec<(Reply, Reply)>> {
         let text = "Invalid number of arguments specified for command";
         return Err(ReplyError::err(text));
     }
-    let answers_value = words.iter().skip(3).any(|word| is(word, "GET"));
     let positions = spec.keys.iter().flat_map(|keys| {
-        let flags = key_flags(match spec.id {
-            Name::Set if answers_value => &["RW", "access", "update"],
-            Name::Set => &["OW", "update"],
-            _ => keys.flags,
-        });
+        let flags = key_flags(spec.key_uses(keys, words));
         keys.positions(words).map(move |position| (position, flags.clone()))
     });
     Ok(positions.map(|(at, flags)| (Reply::Bulk(words[at].clone()), flags)).collect())

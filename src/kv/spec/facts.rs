@@ -147,9 +147,11 @@ pub mod category {
     pub const BLOCKING: u32 = 1 << 16;
     pub const PUBSUB: u32 = 1 << 17;
     pub const STREAM: u32 = 1 << 18;
+    pub const HYPERLOGLOG: u32 = 1 << 19;
+    pub const GEO: u32 = 1 << 20;
 
     /// In the order in which Redis lists them.
-    pub(super) const NAMES: [(u32, &str); 19] = [
+    pub const NAMES: [(u32, &str); 21] = [
         (KEYSPACE, "keyspace"),
         (READ, "read"),
         (WRITE, "write"),
@@ -159,6 +161,8 @@ pub mod category {
         (HASH, "hash"),
         (STRING, "string"),
         (BITMAP, "bitmap"),
+        (HYPERLOGLOG, "hyperloglog"),
+        (GEO, "geo"),
         (STREAM, "stream"),
         (PUBSUB, "pubsub"),
         (ADMIN, "admin"),
@@ -264,7 +268,8 @@ impl Spec {
         if self.is(flag::WRITE) {
             all |= category::WRITE;
         }
-        if self.is(flag::READONLY) {
+        // As in Redis, who may read may not run scripts for that.
+        if self.is(flag::READONLY) && all & category::SCRIPTING == 0 {
             all |= category::READ;
         }
         if self.is(flag::PUBSUB) {
@@ -304,6 +309,20 @@ impl Spec {
             i64::from(last.first) + i64::from(last.last)
         };
         (first.first.into(), end, first.step.into())
+    }
+
+    /// What a command given in words does with these of its keys.
+    #[must_use]
+    pub fn key_uses(&self, keys: &KeySpec, words: &[Bytes]) -> &'static [&'static str] {
+        let has = |from, option: &[u8]| {
+            words.iter().skip(from).any(|word| word.eq_ignore_ascii_case(option))
+        };
+        match self.name {
+            "set" if !has(3, b"GET") => &["OW", "update"],
+            "bitfield" if !has(2, b"SET") && !has(2, b"INCRBY") => &["RO", "access"],
+            "set" | "bitfield" => &["RW", "access", "update"],
+            _ => keys.flags,
+        }
     }
 
     /// The keys of a command given in words.
