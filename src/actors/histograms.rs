@@ -3,6 +3,7 @@
 //! The exporter keeps every sample until somebody reads the metrics, which may be never. Here one takes a few
 //! atomic additions and no memory.
 
+use crate::net::message::Latencies;
 use metrics::{Counter, Gauge, Histogram, HistogramFn, Key, KeyName, Metadata, SharedString, Unit};
 use metrics_exporter_prometheus::formatting::{
     write_help_line, write_metric_line, write_type_line,
@@ -12,11 +13,6 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
-/// Time buckets, seconds: a tenth of a millisecond to ten seconds.
-const SECONDS: &[f64] = &[
-    0.000_1, 0.000_25, 0.000_5, 0.001, 0.002_5, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 2.5,
-    10.0,
-];
 /// Batch-size buckets.
 const RECORDS: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 1024.0];
 
@@ -28,6 +24,16 @@ impl Histograms {
     fn get(&self, key: &Key) -> Arc<Counts> {
         let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         all.entry(key.clone()).or_insert_with(|| Arc::new(Counts::new(key.name()))).clone()
+    }
+
+    /// Those of this name, which ends in `_seconds`, by the value of their label.
+    pub(super) fn latencies(&self, name: &str) -> BTreeMap<String, Latencies> {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let read = |(key, counts): (&Key, &Arc<Counts>)| {
+            let counts = std::array::from_fn(|place| counts.buckets[place].load(Ordering::Relaxed));
+            (key.labels().map(|label| label.value()).collect(), Latencies(counts))
+        };
+        all.iter().filter(|(key, _)| key.name() == name).map(read).collect()
     }
 
     /// Writes them to a page of metrics; `help` tells what a name means.
@@ -58,7 +64,7 @@ struct Counts {
 
 impl Counts {
     fn new(name: &str) -> Self {
-        let ends = if name.ends_with("_seconds") { SECONDS } else { RECORDS };
+        let ends = if name.ends_with("_seconds") { &Latencies::ENDS[..] } else { RECORDS };
         let buckets = (0..=ends.len()).map(|_| AtomicU64::new(0)).collect();
         Self { ends, buckets, sum: AtomicU64::new(0) }
     }

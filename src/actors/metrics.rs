@@ -3,10 +3,15 @@
 //! Handles are made once (a look-up by name costs ten times an increment). `docs/metrics.md` is written
 //! from `TABLE` by a test.
 
+mod kept;
+
 use crate::actors::histograms::{self, Histograms};
 use crate::ids::{Bucket, GroupId, Index, NodeId};
 use crate::kv::StateDigest;
 use crate::kv::migration::drive::{MovePhase, MoveReport};
+use crate::net::message::Activity;
+use crate::shard::{LEVEL_NEWEST, Table};
+use kept::{Kept, OUR_KINDS};
 use metrics::{
     Counter, Gauge, Histogram, Recorder, SetRecorderError, Unit, counter, gauge, histogram,
 };
@@ -94,12 +99,16 @@ table! {
     REJECTED = "eraft_connections_rejected_total", Counter, Count, "port", "Client connections refused by the limit.";
     PROTOCOL_ERRORS = "eraft_protocol_errors_total", Counter, Count, "port", "Connections closed for a protocol error.";
     COMMANDS = "eraft_command_seconds", Histogram, Seconds, "command", "Time from a command's arrival to its reply, its pipeline's wait included.";
+    FAILURES = "eraft_command_failures_total", Counter, Count, "command", "Commands that were answered with an error.";
+    ERRORS = "eraft_command_errors_total", Counter, Count, "kind", "The same by the first word of the error, such as `CLUSTERDOWN` or `WRONGTYPE`; `other` are those beyond 64 kinds, and what is no word in capitals.";
     TOGETHER = "eraft_command_slots_together_total", Counter, Count, "slots", "Commands, transactions and scripts on the plain port with keys in several slots, by two of them; `others` are those beyond the first 64 pairs. Their slots must stay with one group.";
     PEER_CONNECTED = "eraft_peer_connected", Gauge, Count, "peer", "1 if this node is connected to the peer, else 0.";
     PEER_STRANGER = "eraft_peer_stranger", Gauge, Count, "peer", "1 while that node is connected with another disk than the one that belongs to the cluster: it counts for nothing.";
     CERTIFICATE = "eraft_certificate_days_left", Gauge, Count, "file, number", "Days until a certificate ends that is in use here, by its file and its place in it; below 0 it has ended.";
     MEMORY = "eraft_memory_resident_bytes", Gauge, Bytes, "", "Resident memory of the process.";
     DISK_FREE = "eraft_disk_free_bytes", Gauge, Bytes, "", "Free space on the data directory's disk.";
+    DISK_SIZE = "eraft_disk_size_bytes", Gauge, Bytes, "", "The size of that disk.";
+    DISK_USED = "eraft_disk_used_bytes", Gauge, Bytes, "", "What the data directory takes of it.";
     DISK_LOW = "eraft_disk_low", Gauge, Count, "", "1 while writes that grow data are refused for want of disk.";
     PULSES = "eraft_liveness_messages_sent_total", Counter, Count, "", "Signs of life sent to other nodes.";
     AWAKE = "eraft_groups_awake", Gauge, Count, "", "Replicas here that do not sleep.";
@@ -109,6 +118,10 @@ table! {
     LEASES_LATE = "eraft_lease_reads_late_total", Counter, Count, "", "Of these, batches whose lease had ended when their answers were ready, so that they were refused and tried again.";
     TABLE_VERSION = "eraft_config_version", Gauge, Count, "", "The newest config table this node knows.";
     GROUPS = "eraft_config_groups", Gauge, Count, "", "Groups in that table, the config group among them.";
+    REPLICAS = "eraft_config_replicas", Gauge, Count, "group", "Replicas that the group should have. Every node tells it of every group, so it is there when all of them are dead.";
+    WEAK = "eraft_groups_below_strength", Gauge, Count, "", "Groups that should have a replica on a node which this one takes for dead.";
+    LEVEL = "eraft_config_feature_level", Gauge, Count, "", "The feature level in force.";
+    PROGRAM = "eraft_build_info", Gauge, Count, "node, version, level", "Always 1: this node's id, the version of its program, and the newest feature level that it knows.";
 }
 
 /// What `/metrics` says.
@@ -121,10 +134,28 @@ impl Page {
     /// The text as of now.
     #[must_use]
     pub fn render(&self) -> String {
+        let kept = Kept::get();
+        for (command, count) in &kept.failures {
+            counter!(FAILURES, "command" => *command).absolute(*count);
+        }
+        for (kind, count) in &kept.errors {
+            counter!(ERRORS, "kind" => kind.clone()).absolute(*count);
+        }
+        drop(kept);
         let mut page = without_gone(&self.others.render());
         let help = |name: &str| TABLE.iter().find(|row| row.0 == name).map_or("", |row| row.4);
         self.histograms.render(&mut page, help);
         page
+    }
+
+    /// What has happened since the start.
+    #[must_use]
+    pub fn totals(&self) -> Activity {
+        let commands = self.histograms.latencies(COMMANDS);
+        let syncs = self.histograms.latencies(WAL_SYNC).into_values().next().unwrap_or_default();
+        let kept = Kept::get();
+        let failures = kept.failures.iter().map(|(name, count)| ((*name).to_owned(), *count));
+        Activity { commands, failures: failures.collect(), errors: kept.errors.clone(), syncs }
     }
 }
 
@@ -144,6 +175,7 @@ pub fn install() -> Result<Page, SetRecorderError<impl Recorder>> {
             Kind::Histogram => metrics::describe_histogram!(*name, *unit, *help),
         }
     }
+    Kept::get().errors.extend(OUR_KINDS.map(|kind| (kind.to_owned(), 0)));
     Ok(page)
 }
 
@@ -477,6 +509,16 @@ pub fn command(name: &'static str) -> Histogram {
     histogram!(COMMANDS, "command" => name)
 }
 
+/// A command was answered with an error.
+pub fn command_failed(name: &'static str) {
+    *Kept::get().failures.entry(name).or_default() += 1;
+}
+
+/// A client got an error that begins with this word.
+pub fn error(kind: &str) {
+    Kept::get().count_error(kind);
+}
+
 /// Commands with keys in both of these slots; `None`: in others.
 pub fn slots_together(slots: Option<(Bucket, Bucket)>) -> Counter {
     let name = slots.map_or_else(|| "others".to_owned(), |(one, other)| format!("{one}+{other}"));
@@ -533,8 +575,47 @@ pub fn peer_gone(peer: NodeId) {
 
 /// Days that a certificate has left; `None` when it is not in use any more.
 pub fn certificate(file: &Path, number: usize, days_left: Option<f64>) {
-    let (file, number) = (file.display().to_string(), number.to_string());
+    let file = file.display().to_string();
+    match days_left {
+        Some(days) => Kept::get().certificates.insert((file.clone(), number), days),
+        None => Kept::get().certificates.remove(&(file.clone(), number)),
+    };
+    let number = number.to_string();
     gauge!(CERTIFICATE, "file" => file, "number" => number).set(days_left.unwrap_or(GONE));
+}
+
+/// Days that the first certificate to end has left, by file.
+#[must_use]
+pub fn certificates() -> BTreeMap<String, f64> {
+    let mut files = BTreeMap::new();
+    for ((file, _), days) in &Kept::get().certificates {
+        let least = files.entry(file.clone()).or_insert(*days);
+        *least = days.min(*least);
+    }
+    files
+}
+
+/// Which node and program this is.
+pub fn program(node: NodeId) {
+    let (node, level) = (node.0.to_string(), LEVEL_NEWEST.to_string());
+    gauge!(PROGRAM, "node" => node, "version" => env!("CARGO_PKG_VERSION"), "level" => level)
+        .set(1);
+}
+
+/// Bytes of the data directory, and of its disk.
+pub fn disk(used: u64, size: u64) {
+    gauge!(DISK_USED).set(as_f64(used));
+    gauge!(DISK_SIZE).set(as_f64(size));
+}
+
+/// What the table wants, and how many groups lack something of it.
+pub fn cluster(table: &Table, is_lost: impl Fn(NodeId) -> bool) {
+    gauge!(LEVEL).set(table.feature_level);
+    for (group, info) in &table.groups {
+        gauge!(REPLICAS, "group" => group.0.to_string()).set(as_f64(info.replicas.len() as u64));
+    }
+    let weak = table.groups.values().filter(|info| info.replicas.iter().copied().any(&is_lost));
+    gauge!(WEAK).set(as_f64(weak.count() as u64));
 }
 
 /// How many groups the newest table has.

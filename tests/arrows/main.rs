@@ -24,9 +24,11 @@ const MAY_IMPORT: &[(&str, &[&str])] = &[
     ("kv", &["lua", "rdb", "shard"]),
     ("store", &["raft", "shard", "kv"]),
     ("net", &["raft", "shard", "kv"]),
-    ("actors", &["raft", "shard", "kv", "store", "net"]),
+    ("report", &["raft", "shard", "kv", "net"]),
+    ("dashboard", &["shard", "net", "report"]),
+    ("actors", &["raft", "shard", "kv", "store", "net", "dashboard"]),
     ("client", &["shard", "kv", "net"]),
-    ("bin", &["rdb", "raft", "shard", "kv", "store", "net", "actors", "client"]),
+    ("bin", &["rdb", "raft", "shard", "kv", "store", "net", "report", "actors", "client"]),
 ];
 
 /// A crate, and the only folder that may name it.

@@ -4,8 +4,10 @@ mod roles;
 
 use super::birth::Birthplace;
 use super::execute::execute;
+use super::meter::Meter;
 use super::recover::recover;
 use super::save::save;
+use super::settings::LogFilter;
 use crate::actors::config;
 use crate::actors::group::event::Event;
 use crate::actors::group::message::GroupMessage;
@@ -25,7 +27,7 @@ use crate::shard::{Author, ConfigQuery, ConfigReply, ConfigRequest, Table};
 use crate::store::home::free_bytes;
 use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use tokio::sync::{mpsc, oneshot};
 
 /// A clock can be shifted by a year.
@@ -43,8 +45,8 @@ pub(super) struct Admin {
     pub(super) debug_commands: bool,
     /// Towards the thread with the router.
     pub(super) routed: OnceLock<mpsc::Sender<Routed>>,
-    /// Disk use, looked up now and then.
-    pub(super) disk_bytes: Mutex<(u64, u64)>,
+    pub(super) meter: Arc<Meter>,
+    pub(super) log_filter: Box<dyn LogFilter>,
 }
 
 impl Admin {
@@ -62,9 +64,12 @@ impl Admin {
         let _ = respond.finish(codec::encode(&response));
     }
 
-    async fn respond(&self, request: AdminRequest, author: Author) -> AdminResponse {
+    pub(super) async fn respond(&self, request: AdminRequest, author: Author) -> AdminResponse {
         match request {
             AdminRequest::Status => AdminResponse::Status(Box::new(self.status().await)),
+            AdminRequest::Vitals => AdminResponse::Vitals(Box::new(self.meter.vitals())),
+            AdminRequest::Samples => AdminResponse::Samples(self.meter.samples()),
+            AdminRequest::Log(filter) => self.log(filter, &author),
             AdminRequest::Init { data_groups, replication } => {
                 match self.birthplace.init(data_groups, replication).await {
                     Ok((cluster, existed)) => AdminResponse::Initialised { cluster, existed },
@@ -102,6 +107,16 @@ impl Admin {
                 }
             }
         }
+    }
+
+    fn log(&self, filter: Option<String>, by: &Author) -> AdminResponse {
+        if let Some(filter) = filter {
+            if let Err(why) = self.log_filter.set(&filter) {
+                return AdminResponse::Failed(why);
+            }
+            tracing::info!(filter, %by, "the log filter was changed");
+        }
+        AdminResponse::Log(self.log_filter.get())
     }
 
     fn transfer(&self, group: GroupId, to: NodeId) -> AdminResponse {
@@ -150,9 +165,13 @@ impl Admin {
     async fn status(&self) -> NodeStatus {
         let shared = &self.shared;
         let mut groups = Vec::new();
-        for (group, board) in shared.boards() {
+        let ask = |(group, board)| {
             let (send, receive) = oneshot::channel();
-            let asked = shared.try_send(group, GroupMessage::Status(send)).is_ok();
+            (group, board, shared.try_send(group, GroupMessage::Status(send)).is_ok(), receive)
+        };
+        // All are asked before any is waited for: there may be thousands, on other threads.
+        let questions: Vec<_> = shared.boards().into_iter().map(ask).collect();
+        for (group, board, asked, receive) in questions {
             let known = if asked { receive.await.ok().flatten() } else { None };
             groups.push(known.unwrap_or_else(|| {
                 GroupStatus {
@@ -181,7 +200,7 @@ impl Admin {
             zone: identity.info.zone,
             table: shared.routing().map_or(TableVersion(0), |routing| routing.table().version),
             memory_bytes: process::resident_bytes(),
-            disk_bytes: self.disk_bytes(),
+            disk_bytes: self.meter.disk_bytes(),
             disk_free_bytes: free_bytes(&self.dir),
             disk_low: shared.disk.low.load(Relaxed),
             disk_slow: shared.health().slow,
@@ -226,30 +245,6 @@ impl Admin {
         }
         troubles
     }
-
-    /// Walks the data directory, at most once in five seconds.
-    fn disk_bytes(&self) -> u64 {
-        let now = self.shared.mono().0;
-        let mut known = self.disk_bytes.lock().unwrap_or_else(PoisonError::into_inner);
-        if known.1 == 0 || now.saturating_sub(known.1) > 5_000 {
-            *known = (size_of(&self.dir), now.max(1));
-        }
-        known.0
-    }
-}
-
-/// Bytes of all files below `dir`, as allocated.
-fn size_of(dir: &std::path::Path) -> u64 {
-    use std::os::unix::fs::MetadataExt;
-    let Ok(entries) = std::fs::read_dir(dir) else { return 0 };
-    entries
-        .flatten()
-        .map(|entry| match entry.metadata() {
-            Ok(meta) if meta.is_dir() => size_of(&entry.path()),
-            Ok(meta) => meta.blocks() * 512,
-            Err(_) => 0,
-        })
-        .sum()
 }
 
 /// Answers, on the thread of `router`, what needs one.

@@ -4,12 +4,13 @@
 //! Must always hold: what cannot be used, or has ended, does not replace what can. SIGHUP, which is
 //! also sent to programs whose terminal has gone, never ends a node.
 
+use super::settings::RedisTls;
 use crate::actors::metrics;
-use crate::net::tls::{Credentials, Life};
+use crate::net::tls::{Credentials, Life, RedisAcceptor};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::signal::unix::Signal;
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::sleep;
 
 /// Between two looks at the files.
@@ -82,6 +83,21 @@ where
         self.current = loaded;
         Ok(true)
     }
+}
+
+/// TLS for a TCP port, with the certificates that are in these files now and later.
+pub(super) fn acceptor(whose: &'static str, files: RedisTls) -> Result<RedisAcceptor, String> {
+    let hangup = signal(SignalKind::hangup()).map_err(|error| error.to_string())?;
+    let load = move || {
+        let loaded = Credentials::load(&files.certificate, &files.key, files.client_ca.as_deref());
+        loaded.map_err(|error| error.to_string())
+    };
+    let current = load()?;
+    let acceptor = RedisAcceptor::new(&current).map_err(|error| error.to_string())?;
+    let renewed = acceptor.clone();
+    let serve = move |new: &Credentials| renewed.renew(new).map_err(|error| error.to_string());
+    actix_rt::spawn(Renewal { whose, current, load, serve }.follow(hangup));
+    Ok(acceptor)
 }
 
 /// Seconds since 1970.

@@ -29,6 +29,10 @@ pub struct NodeSettings {
     pub password: Option<String>,
     /// TLS on the Redis ports.
     pub redis_tls: Option<RedisTls>,
+    /// The dashboard on the HTTP port may change the cluster.
+    pub http_changes: bool,
+    /// The dashboard for other machines.
+    pub dashboard: Option<DashboardPort>,
     /// Worker threads.
     pub workers: u16,
     /// Where the node stands; nodes of one zone may fail together.
@@ -52,7 +56,31 @@ pub struct Published {
     pub addresses: BTreeMap<NodeId, String>,
 }
 
-/// Files for TLS on the Redis ports.
+/// See [`NodeSettings::dashboard`].
+#[derive(Clone, Debug)]
+pub struct DashboardPort {
+    /// Where to listen.
+    pub listen: SocketAddr,
+    /// Its certificate.
+    pub tls: RedisTls,
+    /// Of the user `admin`.
+    pub password: Option<String>,
+    /// Of the user `viewer`.
+    pub viewer_password: Option<String>,
+}
+
+/// What the process logs; it may be changed while the node runs.
+pub trait LogFilter: Send + Sync {
+    /// The filter in force.
+    fn get(&self) -> String;
+    /// Puts another in force.
+    ///
+    /// # Errors
+    /// When it is no filter; in words.
+    fn set(&self, filter: &str) -> Result<(), String>;
+}
+
+/// Files for TLS on the Redis ports, or on the dashboard's.
 #[derive(Clone, Debug)]
 pub struct RedisTls {
     /// The certificate chain, PEM.

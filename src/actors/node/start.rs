@@ -3,15 +3,18 @@
 use super::address;
 use super::admin::{Admin, serve_routed};
 use super::birth::Birthplace;
-use super::certificates::Renewal;
+use super::certificates::{Renewal, acceptor};
 use super::host::Host;
 use super::inbound::{NodeInbound, watch_gone};
 use super::join::join;
 use super::memory::memory_limit;
+use super::meter::Meter;
 use super::readiness;
 use super::scheduling;
-use super::settings::{NodeSettings, RedisTls};
+use super::settings::{LogFilter, NodeSettings};
 use super::stop;
+use super::systemd::Systemd;
+use super::web::Web;
 use crate::actors::apply::{Applier, ApplyCommand, ApplyInboxes, ApplyThread, Live};
 use crate::actors::gc::{GcSeed, GcWorker};
 use crate::actors::liveness::{Warden, WardenSeed};
@@ -28,10 +31,10 @@ use crate::age::{Ages, Reach};
 use crate::budgets::{Budgets, MEMORY_MIN};
 use crate::ids::{BootId, GroupId};
 use crate::limits;
-use crate::net::http::{HttpServer, Pages, Readiness};
+use crate::net::http::Readiness;
 use crate::net::message::Answer;
 use crate::net::quic::{Endpoint, Node, NodeSecret, Options};
-use crate::net::tls::{Credentials, Identity, RedisAcceptor, Role};
+use crate::net::tls::{Identity, Role};
 use crate::rows::RowGeneration;
 use crate::shard::NodeInfo;
 use crate::store::disk::RealDisk;
@@ -69,13 +72,14 @@ fn trouble(error: impl std::fmt::Display) -> StartError {
 ///
 /// # Errors
 /// When it cannot start, or its disk fails; in words for the person in front of it.
-pub fn run(settings: NodeSettings) -> Result<(), StartError> {
+pub fn run(settings: NodeSettings, log_filter: Box<dyn LogFilter>) -> Result<(), StartError> {
     if let Err(error) = scheduling::in_batches() {
         tracing::info!("the threads are scheduled as any other: {error}");
     }
     let descriptors = Descriptors::take();
     let budgets = budgets(settings.memory);
     let page = metrics::install().map_err(trouble)?;
+    metrics::program(settings.node);
     let home = Home::open(&settings.data_dir, settings.node).map_err(trouble)?;
     let identity =
         Identity::load(&settings.certs_dir, Role::Node(settings.node)).map_err(trouble)?;
@@ -85,7 +89,7 @@ pub fn run(settings: NodeSettings) -> Result<(), StartError> {
         home,
         identity,
         storage,
-        page,
+        (page, log_filter),
         descriptors,
         budgets,
     ))
@@ -206,13 +210,12 @@ async fn serve(
     home: Home,
     identity: Identity,
     storage: Storage,
-    page: metrics::Page,
+    (page, log_filter): (metrics::Page, Box<dyn LogFilter>),
     descriptors: Descriptors,
     budgets: Budgets,
 ) -> Result<(), StartError> {
     // From here on it does not end the node.
-    let hangup = || signal(SignalKind::hangup()).map_err(trouble);
-    let (quic_hangup, redis_hangup) = (hangup()?, hangup()?);
+    let quic_hangup = signal(SignalKind::hangup()).map_err(trouble)?;
     let node = settings.node;
     let mut random = [0; 16];
     getrandom::fill(&mut random).map_err(trouble)?;
@@ -270,22 +273,11 @@ async fn serve(
 
     // Ports. All are bound before anything is promised.
     let (shutdown, mut stopping) = watch::channel(false);
-    let tls = match settings.redis_tls.clone() {
-        None => None,
-        Some(files) => {
-            let load = move || load_redis_tls(&files);
-            let current = load().map_err(trouble)?;
-            let acceptor = RedisAcceptor::new(&current).map_err(trouble)?;
-            let renewed = acceptor.clone();
-            let serve = move |new: &Credentials| renewed.renew(new).map_err(|e| e.to_string());
-            let renewal = Renewal { whose: "the Redis ports", current, load, serve };
-            actix_rt::spawn(renewal.follow(redis_hangup));
-            Some(acceptor)
-        }
-    };
+    let tls = settings.redis_tls.clone().map(|files| acceptor("the Redis ports", files));
+    let tls = tls.transpose().map_err(trouble)?;
     let port_settings =
         PortSettings { password: settings.password.clone(), tls, shutdown: shutdown.clone() };
-    let [quic_address, plain_address, cluster_address, http_address] = settings.listen;
+    let [quic_address, plain_address, cluster_address, _] = settings.listen;
     let registry = Arc::new(Registry::new(
         descriptors.clients.min(budgets.clients),
         limits::LARGE_REQUEST_BYTES_MAX,
@@ -305,11 +297,7 @@ async fn serve(
         let port = bind_cluster(published.listen)?;
         ports.push(port.published_at(published.addresses.into()));
     }
-    let pages = Pages {
-        metrics: Arc::new(move || page.render()),
-        readiness: readiness(shared.clone(), &home, &settings),
-    };
-    let http = HttpServer::bind(http_address, pages).await.map_err(trouble)?;
+    let readiness = readiness(shared.clone(), &home, &settings);
 
     // The node among nodes.
     let [quic, redis, cluster_port, http_announced] = settings.announce.clone();
@@ -343,8 +331,12 @@ async fn serve(
         addresses: settings.announce.clone(),
         debug_commands: settings.debug_commands,
         routed: OnceLock::new(),
-        disk_bytes: Mutex::new((0, 0)),
+        meter: Arc::new(Meter::new(shared.clone(), page, dir.clone())),
+        log_filter,
     });
+    let (identities, identity) = watch::channel(identity);
+    let web = Web::bind(&settings, admin.clone(), identity.clone(), readiness.clone());
+    let web = web.await.map_err(trouble)?;
     let (gone, _) = broadcast::channel(64);
     let inbound = Arc::new(NodeInbound {
         shared: shared.clone(),
@@ -360,8 +352,8 @@ async fn serve(
         send_window: budgets.window as u64,
         ..Options::default()
     };
-    let endpoint =
-        Endpoint::bind(quic_address, &identity, this, options, inbound.clone()).map_err(trouble)?;
+    let endpoint = Endpoint::bind(quic_address, &identity.borrow(), this, options, inbound.clone())
+        .map_err(trouble)?;
 
     // Workers: this thread is the first.
     let others: Vec<Arbiter> =
@@ -392,7 +384,6 @@ async fn serve(
         host.reach(*peer, address);
     }
     let _ = birthplace.host.set(host.clone());
-    let (identities, identity) = watch::channel(identity);
     let (certs, renewed) = (settings.certs_dir.clone(), host.clone());
     let renewal = Renewal {
         whose: "the QUIC port",
@@ -453,18 +444,16 @@ async fn serve(
     for port in ports {
         actix_rt::spawn(port.serve(router.clone()));
     }
-    let mut http_stop = shutdown.subscribe();
-    actix_rt::spawn(async move {
-        let stop = async move {
-            let _ = http_stop.wait_for(|stop| *stop).await;
-        };
-        http.run(stop).await;
-    });
+    web.serve(&shutdown);
     let [quic, redis, cluster, http] = &settings.announce;
     tracing::info!(%node, quic, redis, cluster, http, dir = %settings.data_dir.display(), "node is up");
 
     // Until somebody says stop.
     let mut terminate = signal(SignalKind::terminate()).map_err(trouble)?;
+    let systemd = Systemd::find().map_err(|error| trouble(format!("NOTIFY_SOCKET: {error}")))?;
+    if let Some(systemd) = systemd.clone() {
+        actix_rt::spawn(systemd.report(readiness));
+    }
     let ended = tokio::select! {
         _ = terminate.recv() => Ok("SIGTERM"),
         _ = tokio::signal::ctrl_c() => Ok("SIGINT"),
@@ -478,6 +467,9 @@ async fn serve(
             tracing::error!("{fatality}; the node stops. Its peers go on without it");
             return Err(StartError(fatality));
         }
+    }
+    if let Some(systemd) = systemd {
+        systemd.stopping();
     }
     stop::stop(&shared).await;
     shutdown.send_replace(true);
@@ -494,11 +486,6 @@ async fn serve(
     state_thread.stop();
     tracing::info!("stopped");
     Ok(())
-}
-
-fn load_redis_tls(files: &RedisTls) -> Result<Credentials, String> {
-    let loaded = Credentials::load(&files.certificate, &files.key, files.client_ca.as_deref());
-    loaded.map_err(|error| error.to_string())
 }
 
 /// What runs on every worker thread besides its actors and connections.

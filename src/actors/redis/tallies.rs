@@ -45,6 +45,9 @@ fn all() -> std::sync::MutexGuard<'static, BTreeMap<&'static str, Arc<Tally>>> {
 
 /// A command took so long.
 pub(super) fn count(command: &'static str, took: Duration, end: End) {
+    if end != End::Done {
+        metrics::command_failed(command);
+    }
     KNOWN.with_borrow_mut(|known| {
         let (histogram, tally) = known.entry(command).or_insert_with(|| {
             (metrics::command(command), all().entry(command).or_default().clone())
@@ -64,6 +67,7 @@ static ERRORS: Mutex<BTreeMap<String, u64>> = Mutex::new(BTreeMap::new());
 
 /// A client got an error of this code.
 pub(super) fn refused(code: &str) {
+    metrics::error(code);
     let mut errors = ERRORS.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(count) = errors.get_mut(code) {
         *count += 1;

@@ -1,12 +1,13 @@
 //! The command line.
 
 use crate::global::Global;
-use crate::number::{self, group, node};
+use crate::log::Log;
 use crate::words::{
     Cancel, Group, History, Join, Leave, Limit, Move, Node, Only, Rate, Rebalance, Upgrade, rate,
 };
 use clap::{Args, Parser, Subcommand, ValueEnum};
 use eraft::ids::{GroupId, NodeId, TableVersion};
+use eraft::report::number::{self, group, node};
 use std::path::PathBuf;
 
 /// Asks and operates an eraft cluster.
@@ -158,6 +159,8 @@ pub(crate) enum Command {
     /// program are refused. A new cluster needs it not.
     #[command(verbatim_doc_comment)]
     Upgrade(Upgrade),
+    /// Shows what the nodes log, or changes it until their next start.
+    Log(Log),
     /// Breaks things on purpose; the nodes must run with --debug-commands.
     #[command(subcommand, hide = true)]
     Debug(Debug),
@@ -181,6 +184,9 @@ pub(crate) struct Init {
     /// How many replicas each group has [default: one on every node].
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     pub(crate) replication: Option<u32>,
+    /// Try again until all founders run (see --timeout).
+    #[arg(long)]
+    pub(crate) wait: bool,
 }
 
 /// `get`.

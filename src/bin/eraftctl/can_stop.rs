@@ -2,12 +2,12 @@
 //! return.
 
 use crate::answer::{Answer, Trouble, print, print_json, say};
-use crate::health::{Health, Problem};
 use crate::look::look;
 use crate::reach::Reach;
 use crate::words::CanStop;
 use eraft::ids::NodeId;
-use serde::Serialize;
+use eraft::report::health::{Health, Problem};
+use eraft::report::stop::{document, text};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -15,15 +15,6 @@ use tokio::time::{Instant, sleep};
 const PAUSE: Duration = Duration::from_millis(300);
 /// How long one look may take.
 const LOOK: Duration = Duration::from_secs(5);
-
-/// The answer; `--json` prints it as it is.
-#[derive(Debug, Serialize)]
-struct Document {
-    node: u32,
-    can_stop: bool,
-    /// What would be wrong if it stopped now.
-    obstacles: Vec<Problem>,
-}
 
 /// Asks, until the answer is yes if that is wanted, and prints.
 pub(crate) async fn run(reach: &Reach, asked: &CanStop) -> Result<Answer, Trouble> {
@@ -42,7 +33,7 @@ pub(crate) async fn run(reach: &Reach, asked: &CanStop) -> Result<Answer, Troubl
         match obstacles {
             Ok(obstacles) if obstacles.is_empty() || is_last => {
                 let can_stop = obstacles.is_empty();
-                let document = Document { node: asked.node.0, can_stop, obstacles };
+                let document = document(asked.node, obstacles);
                 if reach.json {
                     print_json(&document)?;
                 } else {
@@ -73,13 +64,4 @@ async fn obstacles(
     let table = seen.table.as_ref().ok();
     let is_there = table.is_none_or(|table| table.nodes.contains_key(&node));
     Ok(is_there.then(|| Health::new(table, &seen.said).obstacles(node)))
-}
-
-fn text(document: &Document) -> String {
-    let node = document.node;
-    if document.can_stop {
-        return format!("node {node} may be stopped: every group keeps a majority without it");
-    }
-    let obstacles = document.obstacles.iter().map(|obstacle| format!("\n  {}", obstacle.text()));
-    format!("node {node} must not be stopped now:{}", obstacles.collect::<String>())
 }

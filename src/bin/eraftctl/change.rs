@@ -6,17 +6,16 @@
 
 use crate::answer::{Answer, Trouble, print, print_json};
 use crate::can_stop;
-use crate::plan::Document;
 use crate::reach::{Endpoint, Reach, newest, refused};
 use crate::wait::{self, Goal};
 use crate::words::{Cancel, DrainNode, Group, How, Join, Leave, Move, Node, Plan, Rate};
 use eraft::client::Client;
 use eraft::ids::{GroupId, NodeId, TableVersion};
-use eraft::kv::{Command, Reply};
-use eraft::net::message::{AdminRequest, AdminResponse, Ask, NodeStatus, Outcome};
+use eraft::net::message::{AdminRequest, AdminResponse, NodeStatus};
+use eraft::report::count;
+use eraft::report::plan::Document;
 use eraft::shard::{ConfigCommand, ConfigRefusal, ConfigReply, NodeInfo, Pair};
 use serde_json::json;
-use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -24,8 +23,6 @@ use tokio::time::{Instant, timeout};
 const PLANS_MAX: usize = 5;
 /// How long a dry run may count keys.
 const COUNT: Duration = Duration::from_secs(5);
-/// Buckets whose keys are asked for at once.
-const COUNTED_AT_ONCE: usize = 512;
 
 /// In the place of the version that a plan is made on, until it is made.
 const LATER: TableVersion = TableVersion(0);
@@ -84,7 +81,7 @@ pub(crate) async fn rate(reach: &Reach, rate: &Rate) -> Result<Answer, Trouble> 
         print_json(&json!({ "bytes_per_second": limit }))?;
     } else {
         match limit {
-            Some(limit) => print(format!("{}/s", crate::table::bytes(limit)))?,
+            Some(limit) => print(format!("{}/s", eraft::report::table::bytes(limit)))?,
             None => print("unlimited")?,
         }
     }
@@ -241,42 +238,14 @@ pub(crate) async fn send(client: &Client, command: &ConfigCommand) -> Result<Sen
     }
 }
 
-/// Counts what the plan would move. Bytes are not counted by bucket: they are taken from the average of
-/// the group.
+/// Counts what the plan would move.
 async fn count(reach: &Reach, client: &Client, plan: &mut Document) -> Result<(), Trouble> {
     let said = reach.statuses(reach.endpoints.clone(), Instant::now() + COUNT / 2).await;
-    let mut sizes: BTreeMap<u32, (u64, u64)> = BTreeMap::new();
-    for status in said.iter().filter_map(|(_, status)| status.as_ref().ok()) {
-        for group in status.groups.iter().filter(|group| group.role == "leader") {
-            sizes.insert(group.group.0, (group.keys, group.bytes));
-        }
-    }
-    for one in plan.moves.iter_mut().filter(|one| one.from.is_some()) {
-        let mut keys = 0;
-        let buckets: Vec<u16> = (one.range.first.0..=one.range.last.0).collect();
-        for buckets in buckets.chunks(COUNTED_AT_ONCE) {
-            let ask = |bucket: &u16| Ask {
-                command: Command::CountKeys { bucket: (*bucket).into() },
-                session: None,
-            };
-            let asks = buckets.iter().map(ask).collect();
-            let AdminResponse::Executed(outcomes) =
-                client.ask(&AdminRequest::Execute(asks)).await?
-            else {
-                return Ok(());
-            };
-            for outcome in outcomes {
-                let Outcome::Done(replies) = outcome else { return Ok(()) };
-                let [Reply::Integer(count)] = replies.as_slice() else { return Ok(()) };
-                keys += u64::try_from(*count).unwrap_or(0);
-            }
-        }
-        one.keys = Some(keys);
-        let size = one.from.and_then(|group| sizes.get(&group));
-        one.bytes = size.map(|&(all_keys, all_bytes)| {
-            let bytes = u128::from(all_bytes) * u128::from(keys) / u128::from(all_keys.max(1));
-            u64::try_from(bytes).unwrap_or(u64::MAX)
-        });
+    let mut counts = count::Counts::new();
+    for buckets in plan.leaving().chunks(count::AT_ONCE) {
+        counts.extend(count::counted(buckets, client.ask(&count::request(buckets)).await?));
+        // The time may be over before the rest is counted.
+        plan.weigh(&counts, &said);
     }
     Ok(())
 }

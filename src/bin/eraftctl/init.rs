@@ -1,12 +1,16 @@
 //! `init`: nodes that run for the first time become a cluster.
 
-use crate::answer::{Answer, Trouble, print, print_json};
+use crate::answer::{Answer, Trouble, print, print_json, say};
 use crate::args::Init;
 use crate::reach::Reach;
 use eraft::net::message::{AdminRequest, AdminResponse};
 use eraft::shard::TOGETHER;
 use serde::Serialize;
-use tokio::time::Instant;
+use std::time::Duration;
+use tokio::time::{Instant, sleep};
+
+/// Between two attempts.
+const PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Serialize)]
 struct Document {
@@ -14,8 +18,25 @@ struct Document {
     existed: bool,
 }
 
-/// Asks the first node that answers; that one speaks with the others.
+/// Asks, until it is done if that is wanted.
 pub(crate) async fn run(reach: &Reach, init: &Init) -> Result<Answer, Trouble> {
+    let deadline = Instant::now() + reach.timeout;
+    let mut told = String::new();
+    loop {
+        let why = match attempt(reach, init).await {
+            Err(trouble) if init.wait && Instant::now() + PAUSE < deadline => trouble.to_string(),
+            done => return done,
+        };
+        if why != told {
+            say(&format!("not yet: {why}"));
+            told = why;
+        }
+        sleep(PAUSE).await;
+    }
+}
+
+/// Asks the first node that answers; that one speaks with the others.
+async fn attempt(reach: &Reach, init: &Init) -> Result<Answer, Trouble> {
     let (data_groups, replication) = (init.groups.unwrap_or(TOGETHER), init.replication);
     let request = AdminRequest::Init { data_groups, replication };
     let deadline = Instant::now() + reach.timeout / 2;

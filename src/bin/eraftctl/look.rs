@@ -8,6 +8,7 @@ use crate::reach::{Endpoint, Reach, Said, newest};
 use eraft::ids::{GroupId, NodeId};
 use eraft::net::message::NodeStatus;
 use eraft::net::tls::Role;
+pub(crate) use eraft::report::said::id;
 use eraft::shard::Table;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -62,11 +63,6 @@ pub(crate) async fn look(reach: &Reach, limit: Duration) -> Result<Seen, Trouble
         )));
     }
     Ok(Seen { said, table })
-}
-
-/// Whose word it is, or would be.
-pub(crate) fn id((endpoint, status): &Said) -> Option<NodeId> {
-    status.as_ref().ok().map(|status| status.node).or(endpoint.node)
 }
 
 async fn table(reach: Reach) -> Result<Table, String> {

@@ -15,20 +15,17 @@ mod bench;
 mod can_stop;
 mod cert;
 mod change;
-mod document;
 mod follow;
 mod global;
-mod health;
 mod helper;
 mod history;
 mod import;
 mod init;
 mod keys;
 mod leader;
+mod log;
 mod look;
 mod moves;
-mod number;
-mod plan;
 mod progress;
 mod query;
 mod reach;
@@ -36,7 +33,6 @@ mod recover;
 mod replica;
 mod restore;
 mod status;
-mod table;
 mod upgrade;
 mod verify;
 mod wait;
@@ -139,6 +135,7 @@ fn changes_table(command: &Command) -> bool {
         | Command::Query(_)
         | Command::History(_)
         | Command::Moves
+        | Command::Log(_)
         | Command::Watch
         | Command::Leader(_)
         | Command::Recover(_)
@@ -162,6 +159,7 @@ fn limit(command: &Command) -> Duration {
 fn waits(command: &Command) -> bool {
     match command {
         Command::Verify { .. } | Command::Import(_) | Command::Restore(_) => true,
+        Command::Init(init) => init.wait,
         Command::Join(join) => join.how.wait,
         Command::Leave(leave) => leave.how.wait,
         Command::Move(shift) => shift.how.wait,
@@ -185,6 +183,7 @@ async fn one(reach: &Reach, command: &Command) -> Result<Answer, Trouble> {
         Command::Del(del) => keys::del(reach, &del.keys).await,
         Command::Query(query) => query::run(reach, query.version).await,
         Command::History(history) => history::run(reach, history).await,
+        Command::Log(asked) => log::run(reach, asked).await,
         Command::Moves => moves::moves(reach).await,
         Command::Join(join) => change::join(reach, join).await,
         Command::Leave(leave) => change::leave(reach, leave).await,

@@ -8,6 +8,7 @@ use eraft::ids::NodeId;
 use eraft::net::message::{AdminRequest, AdminResponse, NodeStatus, TableAnswer};
 use eraft::net::quic;
 use eraft::net::tls::{Identity, Role};
+pub(crate) use eraft::report::said::{Endpoint, Said};
 use eraft::shard::Table;
 use serde::Deserialize;
 use serde_json::json;
@@ -29,17 +30,6 @@ pub(crate) struct Reach {
     pub(crate) timeout: Duration,
     pub(crate) json: bool,
 }
-
-/// A node to ask, by its QUIC address.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Endpoint {
-    pub(crate) address: String,
-    /// Its id, if that is known beforehand.
-    pub(crate) node: Option<NodeId>,
-}
-
-/// What a node says of itself, or why it does not.
-pub(crate) type Said = (Endpoint, Result<NodeStatus, String>);
 
 /// What we read of a dev cluster's `dev.json`.
 #[derive(Deserialize)]

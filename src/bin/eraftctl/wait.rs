@@ -198,8 +198,8 @@ pub(crate) async fn statuses(reach: &Reach, table: &Table) -> Vec<Said> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::tests::{cluster, join};
     use eraft::ids::{Epoch, TableVersion};
+    use eraft::report::plan::tests::{cluster, join};
     use eraft::shard::{OwnerClaim, Pair};
 
     fn arrived(table: &Table, moved: &Pending) -> Table {

@@ -1,9 +1,8 @@
 //! The words that change the config table, as they stand on the command line.
 
-use crate::number::{self, group, node};
 use clap::{Args, Subcommand};
-use eraft::ids::{Bucket, GroupId, NodeId, TableVersion};
-use eraft::limits::BUCKETS;
+use eraft::ids::{GroupId, NodeId, TableVersion};
+use eraft::report::number::{self, group, node};
 use eraft::shard::{BucketRange, Pair, Placement};
 
 /// What a plan may depend on.
@@ -232,17 +231,7 @@ pub(crate) struct Upgrade {
 
 /// `5,9,100-200`.
 pub(crate) fn ranges(text: &str) -> Result<Ranges, String> {
-    let range = |word: &str| {
-        let (first, last) = word.split_once('-').unwrap_or((word, word));
-        let bucket = |digits: &str| match number::parse::<u16>(digits, 'b') {
-            Ok(bucket) if bucket < BUCKETS => Ok(Bucket(bucket)),
-            _ => Err(format!(
-                "{word:?} is no range of buckets such as 0-4095; they count from 0 to 16383"
-            )),
-        };
-        Ok::<_, String>(BucketRange { first: bucket(first)?, last: bucket(last)? })
-    };
-    text.split(',').map(range).collect::<Result<_, _>>().map(Ranges)
+    number::ranges(text).map(Ranges)
 }
 
 /// `20MB`, `20MiB/s`, `unlimited`.
@@ -271,6 +260,7 @@ pub(crate) fn rate(text: &str) -> Result<Limit, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use eraft::ids::Bucket;
 
     #[test]
     fn ranges_are_read() {

@@ -29,6 +29,8 @@ pub(crate) struct Passed {
     pub(crate) snapshot_rate: Option<u32>,
     /// `--lease-reads`.
     pub(crate) lease_reads: bool,
+    /// `--http-changes`.
+    pub(crate) http_changes: bool,
     /// `--log`.
     pub(crate) log: String,
 }
@@ -166,6 +168,9 @@ fn spawn(dir: &Path, whole: &Plan, node: &DevNode, passed: &Passed) -> Result<Ch
     command.args(["--memory", &memory.to_string()]);
     if passed.debug_commands {
         command.arg("--debug-commands");
+    }
+    if passed.http_changes {
+        command.arg("--http-changes");
     }
     if passed.lease_reads {
         command.arg("--lease-reads");

@@ -4,6 +4,7 @@
 //! (the flag's name). A flag goes before the environment, that before the file, that before the default.
 
 use crate::host_port::{Cluster, HostPort, listed};
+use crate::log::Format;
 use crate::size::Size;
 use crate::trouble::Trouble;
 use clap::{ArgAction, Args};
@@ -28,10 +29,18 @@ pub(crate) struct Config {
     #[arg(skip)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) log: Option<String>,
+    /// How log lines look; `json` is one object a line [default: text].
+    #[arg(long, env = "ERAFT_LOG_FORMAT", value_name = "FORMAT")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) log_format: Option<Format>,
     /// Which node this is: a number from 1 that no other node of the cluster has or ever had.
     #[arg(long, env = "ERAFT_NODE_ID", value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) node_id: Option<u32>,
+    /// Instead of --node-id: the name of a pod of a StatefulSet. `eraft-0` is node 1.
+    #[arg(long, env = "ERAFT_POD_NAME", value_name = "NAME")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) pod_name: Option<String>,
     /// Where this node keeps its data; made if missing, never shared.
     #[arg(long, env = "ERAFT_DATA_DIR", value_name = "DIR")]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -53,10 +62,44 @@ pub(crate) struct Config {
     #[arg(long, env = "ERAFT_REDIS_CLUSTER", value_name = "HOST:PORT")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) redis_cluster: Option<HostPort>,
-    /// Where to listen for HTTP: /metrics, /healthz, /readyz [default: 127.0.0.1:8080].
+    /// Where to listen for HTTP: /metrics, /healthz, /readyz, and for this machine the dashboard
+    /// [default: 127.0.0.1:8080].
     #[arg(long, env = "ERAFT_HTTP", value_name = "HOST:PORT")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) http: Option<HostPort>,
+    /// The dashboard on --http may change the cluster: every user of this machine can then drain nodes and
+    /// move buckets.
+    #[arg(long, env = "ERAFT_HTTP_CHANGES", num_args = 0..=1, default_missing_value = "true",
+          require_equals = true, action = ArgAction::Set, value_name = "BOOL")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) http_changes: Option<bool>,
+    /// Where to serve the dashboard and its API to other machines, with TLS and a login.
+    #[arg(long, env = "ERAFT_DASHBOARD", value_name = "HOST:PORT")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) dashboard: Option<HostPort>,
+    /// Its certificate chain (PEM) [default: that of the Redis ports, else the node's own, of which browsers
+    /// warn].
+    #[arg(long, env = "ERAFT_DASHBOARD_TLS_CERT", value_name = "FILE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) dashboard_tls_cert: Option<PathBuf>,
+    /// The key to --dashboard-tls-cert (PEM).
+    #[arg(long, env = "ERAFT_DASHBOARD_TLS_KEY", value_name = "FILE")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) dashboard_tls_key: Option<PathBuf>,
+    /// The password of its user `admin`, who may change the cluster; 12 characters or more (better by
+    /// environment or file).
+    #[arg(long, env = "ERAFT_DASHBOARD_PASSWORD", value_name = "PASSWORD", hide_env_values = true)]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) dashboard_password: Option<String>,
+    /// The password of its user `viewer`, who may only look.
+    #[arg(
+        long,
+        env = "ERAFT_DASHBOARD_VIEWER_PASSWORD",
+        value_name = "PASSWORD",
+        hide_env_values = true
+    )]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) dashboard_viewer_password: Option<String>,
     /// The host that others are told for this node's ports [default: where it listens; if that is every
     /// address, the host of its own entry in --cluster].
     #[arg(long, env = "ERAFT_ADVERTISE", value_name = "HOST")]
@@ -143,13 +186,21 @@ macro_rules! each_setting {
     ($do:ident) => {
         $do!(
             log,
+            log_format,
             node_id,
+            pod_name,
             data_dir,
             certs,
             quic,
             redis,
             redis_cluster,
             http,
+            http_changes,
+            dashboard,
+            dashboard_tls_cert,
+            dashboard_tls_key,
+            dashboard_password,
+            dashboard_viewer_password,
             advertise,
             requirepass,
             redis_tls_cert,
@@ -234,10 +285,18 @@ impl Config {
         })
     }
 
-    /// As a file that says the same, but for the password.
+    /// As a file that says the same, but for the passwords.
     pub(crate) fn to_toml(&self) -> Result<String, Trouble> {
-        let shown = Self { requirepass: None, ..self.clone() };
-        let text = toml::to_string(&shown).map_err(|error| Trouble::new(error.to_string()))?;
+        let shown = Self {
+            requirepass: None,
+            dashboard_password: None,
+            dashboard_viewer_password: None,
+            ..self.clone()
+        };
+        let mut text = toml::to_string(&shown).map_err(|error| Trouble::new(error.to_string()))?;
+        if self.dashboard_password.is_some() || self.dashboard_viewer_password.is_some() {
+            text.insert_str(0, "# The passwords of the dashboard are not shown.\n");
+        }
         Ok(match self.requirepass {
             None => text,
             // In front: behind a table it would belong to it.

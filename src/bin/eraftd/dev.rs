@@ -30,7 +30,7 @@ const ENDING: Duration = Duration::from_secs(8);
 ///   Redis          --redis-port + i - 1          the whole cluster as one server
 ///   Redis Cluster  --redis-port + 1000 + i - 1   for clients that follow -MOVED
 ///   QUIC (UDP)     --redis-port + i - 1          eraftctl and the other nodes
-///   HTTP           --http-port + i - 1           /metrics, /healthz, /readyz
+///   HTTP           --http-port + i - 1           the dashboard, /metrics, /healthz, /readyz
 /// The line `ready` says that every group has a leader. Ctrl-C ends all.
 ///
 /// Then:
@@ -64,6 +64,9 @@ pub(crate) struct DevArguments {
     /// The nodes take commands that break things on purpose (`eraftctl debug …`).
     #[arg(long)]
     debug_commands: bool,
+    /// The dashboard may change the cluster (see `eraftd run --help`).
+    #[arg(long)]
+    http_changes: bool,
     /// The nodes serve reads without asking a quorum each time (see `eraftd run --help`).
     #[arg(long)]
     lease_reads: bool,
@@ -85,7 +88,7 @@ struct Dev {
 pub(crate) fn run(arguments: DevArguments, log: &str) -> Result<(), Trouble> {
     // Keys, logs and data are this user's, and the nodes inherit it.
     umask(PRIVATE);
-    crate::log::start(log)?;
+    crate::log::start(log, crate::log::Format::Text)?;
     let dev = prepare(arguments, log)?;
     // One thread: the system ties the nodes to the thread that started them.
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -156,6 +159,7 @@ fn prepare(arguments: DevArguments, log: &str) -> Result<Dev, Trouble> {
         debug_commands: arguments.debug_commands,
         snapshot_rate: arguments.snapshot_rate,
         lease_reads: arguments.lease_reads,
+        http_changes: arguments.http_changes,
         log: log.to_owned(),
     };
     Ok(Dev { dir, plan, restart: arguments.restart, passed, _lock: lock })

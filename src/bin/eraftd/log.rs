@@ -1,20 +1,40 @@
 //! What goes to stderr.
 
 use crate::trouble::Trouble;
+use eraft::actors::node::LogFilter;
 use eraft::text::{Lines, printable};
+use serde::{Deserialize, Serialize};
+use serde_json::{Map, Value};
+use std::fmt;
 use std::io::IsTerminal;
-use tracing_subscriber::Layer;
+use tracing::field::{Field, Visit};
+use tracing::{Event, Subscriber};
 use tracing_subscriber::field::MakeExt;
-use tracing_subscriber::filter::Targets;
-use tracing_subscriber::fmt::format::debug_fn;
+use tracing_subscriber::filter::{LevelFilter, Targets};
+use tracing_subscriber::fmt::format::{Writer, debug_fn};
+use tracing_subscriber::fmt::time::{FormatTime, SystemTime};
+use tracing_subscriber::fmt::{FmtContext, FormatEvent, FormatFields};
 use tracing_subscriber::layer::SubscriberExt;
+use tracing_subscriber::registry::LookupSpan;
 use tracing_subscriber::util::SubscriberInitExt;
+use tracing_subscriber::{Layer, Registry, reload};
 
 /// The filter, unless another is given.
 pub(crate) const DEFAULT: &str = "info";
+/// The longest filter that a running node takes.
+const FILTER_BYTES_MAX: usize = 4096;
+
+/// How a line looks.
+#[derive(Clone, Copy, Debug, Default, PartialEq, clap::ValueEnum, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(crate) enum Format {
+    #[default]
+    Text,
+    Json,
+}
 
 /// Logs what passes this filter from now on.
-pub(crate) fn start(filter: &str) -> Result<(), Trouble> {
+pub(crate) fn start(filter: &str, format: Format) -> Result<Box<dyn LogFilter>, Trouble> {
     let filter: Targets = filter.parse().map_err(|error| {
         Trouble::new(format!("--log {filter:?} is no filter ({error}); try \"info\" or \"debug\""))
     })?;
@@ -30,8 +50,89 @@ pub(crate) fn start(filter: &str) -> Result<(), Trouble> {
     });
     let lines = tracing_subscriber::fmt::layer()
         .fmt_fields(fields.delimited(" "))
-        .with_writer(std::io::stderr)
-        .with_ansi(std::io::stderr().is_terminal());
+        .with_writer(std::io::stderr);
+    let lines = match format {
+        Format::Text => lines.with_ansi(std::io::stderr().is_terminal()).boxed(),
+        Format::Json => lines.event_format(Json).boxed(),
+    };
+    let (filter, handle) = reload::Layer::new(filter);
     tracing_subscriber::registry().with(lines.with_filter(filter)).init();
-    Ok(())
+    Ok(Box::new(Live(handle)))
+}
+
+struct Live(reload::Handle<Targets, Registry>);
+
+impl LogFilter for Live {
+    fn get(&self) -> String {
+        self.0.with_current(ToString::to_string).unwrap_or_default()
+    }
+
+    fn set(&self, filter: &str) -> Result<(), String> {
+        let wrong = || "that is no filter; try \"debug\" or \"info,eraft::raft=debug\"".to_owned();
+        // A mistyped level would be taken for a module, and silence all others.
+        let has_level = |part: &str| {
+            part.contains('=') || !part.is_empty() && part.parse::<LevelFilter>().is_ok()
+        };
+        if filter.len() > FILTER_BYTES_MAX || !filter.split(',').all(has_level) {
+            return Err(wrong());
+        }
+        let filter: Targets = filter.parse().map_err(|_| wrong())?;
+        self.0.reload(filter).map_err(|error| error.to_string())
+    }
+}
+
+/// One object a line: `time`, `level`, `target`, `message`, and the event's other fields.
+struct Json;
+
+impl<S, N> FormatEvent<S, N> for Json
+where
+    S: Subscriber + for<'a> LookupSpan<'a>,
+    N: for<'a> FormatFields<'a> + 'static,
+{
+    fn format_event(
+        &self,
+        _: &FmtContext<'_, S, N>,
+        mut writer: Writer<'_>,
+        event: &Event<'_>,
+    ) -> fmt::Result {
+        let (mut fields, mut time) = (Fields::default(), String::new());
+        event.record(&mut fields);
+        SystemTime.format_time(&mut Writer::new(&mut time))?;
+        fields.put("time", time);
+        fields.put("level", event.metadata().level().as_str());
+        fields.put("target", event.metadata().target());
+        let line = Value::Object(fields.0).to_string();
+        writeln!(writer, "{}", printable(line.as_bytes(), Lines::Joined))
+    }
+}
+
+#[derive(Default)]
+struct Fields(Map<String, Value>);
+
+impl Fields {
+    fn put(&mut self, name: &str, value: impl Into<Value>) {
+        self.0.insert(name.to_owned(), value.into());
+    }
+}
+
+impl Visit for Fields {
+    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
+        self.put(field.name(), format!("{value:?}"));
+    }
+
+    fn record_str(&mut self, field: &Field, value: &str) {
+        self.put(field.name(), value);
+    }
+
+    fn record_u64(&mut self, field: &Field, value: u64) {
+        self.put(field.name(), value);
+    }
+
+    fn record_i64(&mut self, field: &Field, value: i64) {
+        self.put(field.name(), value);
+    }
+
+    fn record_bool(&mut self, field: &Field, value: bool) {
+        self.put(field.name(), value);
+    }
 }

@@ -55,7 +55,8 @@ pub(crate) fn run(arguments: RunArguments, filter: Option<String>) -> Result<(),
     if arguments.print_config {
         return print(&config);
     }
-    log::start(config.log.as_deref().expect("it has a default"))?;
+    let filter = config.log.as_deref().expect("it has a default");
+    let filter = log::start(filter, config.log_format.unwrap_or_default())?;
     let pid_file = config.pid_file.clone();
     let settings = settings::check(config)?;
     eraft::store::home::Home::make_room(&settings.data_dir);
@@ -66,7 +67,7 @@ pub(crate) fn run(arguments: RunArguments, filter: Option<String>) -> Result<(),
     // Also for what the state store makes, which says no mode. The file with the process id came before: that
     // is no secret.
     umask(PRIVATE);
-    eraft::actors::node::run(settings).map_err(|error| Trouble::new(error.to_string()))
+    eraft::actors::node::run(settings, filter).map_err(|error| Trouble::new(error.to_string()))
 }
 
 fn print(config: &Config) -> Result<(), Trouble> {

@@ -4,15 +4,19 @@
 use crate::config::Config;
 use crate::host_port::{Cluster, HostPort};
 use crate::trouble::Trouble;
-use eraft::actors::node::{NodeSettings, Published, RedisTls};
+use eraft::actors::node::{DashboardPort, NodeSettings, Published, RedisTls};
 use eraft::ids::NodeId;
 use eraft::limits;
+use eraft::net::tls::Role;
 use eraft::shard::Address;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
 
 /// Above the plain port by this much is the cluster port, unless another is given.
 pub(crate) const CLUSTER_PORT_ABOVE: u16 = 1000;
+
+/// Nothing limits how often a password of the dashboard is tried, so it has to be long.
+const PASSWORD_CHARS_MIN: usize = 12;
 
 /// Where the cluster port is, given or not.
 pub(crate) fn cluster_port(config: &Config) -> Result<Option<HostPort>, Trouble> {
@@ -37,10 +41,11 @@ pub(crate) fn check(config: Config) -> Result<NodeSettings, Trouble> {
         ))
     };
     let redis_cluster = cluster_port(&config)?;
-    let node = config.node_id.ok_or_else(|| missing("--node-id", "which node this is"))?;
+    let node = node_id(&config)?.ok_or_else(|| missing("--node-id", "which node this is"))?;
     if node == 0 {
         return Err(Trouble::new("node ids count from 1"));
     }
+    let dashboard = dashboard(&config, NodeId(node))?;
     let data_dir =
         config.data_dir.ok_or_else(|| missing("--data-dir", "where the data is kept"))?;
     let certs_dir =
@@ -122,6 +127,8 @@ pub(crate) fn check(config: Config) -> Result<NodeSettings, Trouble> {
         join,
         password,
         redis_tls,
+        http_changes: config.http_changes == Some(true),
+        dashboard,
         workers: config.workers.unwrap_or(1).max(1),
         zone: config.zone,
         memory: config.memory.map(|size| size.0),
@@ -129,6 +136,48 @@ pub(crate) fn check(config: Config) -> Result<NodeSettings, Trouble> {
         lease_reads: config.lease_reads == Some(true),
         debug_commands: config.debug_commands == Some(true),
     })
+}
+
+fn node_id(config: &Config) -> Result<Option<u32>, Trouble> {
+    let Some(name) = &config.pod_name else { return Ok(config.node_id) };
+    if config.node_id.is_some() {
+        return Err(Trouble::new("--node-id and --pod-name say the same; give one of them"));
+    }
+    let id =
+        name.rsplit_once('-').and_then(|(_, ordinal)| ordinal.parse::<u32>().ok()?.checked_add(1));
+    let wrong =
+        || Trouble::new(format!("--pod-name {name:?} does not end in a number, as eraft-0 does"));
+    id.map(Some).ok_or_else(wrong)
+}
+
+fn dashboard(config: &Config, node: NodeId) -> Result<Option<DashboardPort>, Trouble> {
+    let Some(asked) = &config.dashboard else { return Ok(None) };
+    let listen =
+        asked.resolve().map_err(|error| Trouble::new(format!("--dashboard {asked}: {error}")))?;
+    let password = config.dashboard_password.clone();
+    let viewer_password = config.dashboard_viewer_password.clone();
+    let shortest = password.iter().chain(&viewer_password).map(|one| one.chars().count()).min();
+    if shortest.unwrap_or(0) < PASSWORD_CHARS_MIN || password == viewer_password {
+        return Err(Trouble::new(format!(
+            "--dashboard needs a login: --dashboard-password, another --dashboard-viewer-password, or both, each of \
+             {PASSWORD_CHARS_MIN} characters or more"
+        )));
+    }
+    let own = |end: &str| {
+        config
+            .certs
+            .clone()
+            .unwrap_or_default()
+            .join(format!("{}{end}", Role::Node(node).file_stem()))
+    };
+    let of_redis = config.redis_tls_cert.clone().zip(config.redis_tls_key.clone());
+    let (certificate, key) = match (&config.dashboard_tls_cert, &config.dashboard_tls_key) {
+        (Some(certificate), Some(key)) => (certificate.clone(), key.clone()),
+        (None, None) => of_redis.unwrap_or_else(|| (own(".pem"), own("-key.pem"))),
+        _ => return Err(Trouble::new("--dashboard-tls-cert and --dashboard-tls-key go together")),
+    };
+    let tls = RedisTls { certificate, key, client_ca: None };
+    Ok(Some(DashboardPort { listen, tls, password, viewer_password }))
 }
 
 fn by_node(nodes: Cluster) -> BTreeMap<NodeId, String> {

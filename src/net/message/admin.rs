@@ -1,6 +1,7 @@
 //! What `eraftctl` and native clients ask a node, and what it answers.
 
 use super::unit::{Ask, Outcome};
+use super::vitals::{Sample, Vitals};
 use crate::ids::{Bucket, ClusterId, GroupId, Incarnation, Index, NodeId, TableVersion, Term};
 use crate::kv::{ScanPage, StateDigest};
 use crate::shard::{BucketRange, ConfigCommand, ConfigReply, Table};
@@ -104,6 +105,12 @@ pub enum AdminRequest {
         /// Seconds, also fewer.
         seconds: i64,
     },
+    /// How this node has been in the last minute.
+    Vitals,
+    /// Its last hour.
+    Samples,
+    /// What this node logs; with a filter, that from now on and until it ends.
+    Log(Option<String>),
 }
 
 /// How a replica is to be backed up.
@@ -163,6 +170,12 @@ pub enum AdminResponse {
     Saving(Vec<(GroupId, i64)>),
     /// To `Saved`.
     Saved(SavedPiece),
+    /// To `Vitals`.
+    Vitals(Box<Vitals>),
+    /// To `Samples`, oldest first.
+    Samples(Vec<Sample>),
+    /// To `Log`: the filter in force.
+    Log(String),
 }
 
 /// A piece of a replica's backup.

@@ -6,6 +6,7 @@ mod admin;
 mod peer;
 mod pubsub;
 mod unit;
+mod vitals;
 
 pub use admin::{
     AdminRequest, AdminResponse, Comparison, GroupStatus, MemberSeen, MoveProgress, NodeStatus,
@@ -18,3 +19,4 @@ pub use peer::{
 pub use pubsub::{PUBSUB_PROTOCOL, Tally};
 pub(crate) use unit::COMMAND_WRAPPING_BYTES;
 pub use unit::{Answer, Ask, Await, Hold, Outcome, Piece, Refusal, Unit, UnitId, Wanted, Work};
+pub use vitals::{Activity, Latencies, Sample, VITALS_LEVEL, Vitals};

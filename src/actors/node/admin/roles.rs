@@ -1,8 +1,8 @@
 //! Who may ask what: one table. Each role does its own work alone.
 //!
 //! A *client* reads and writes keys, and learns where they are. An *admin* does everything a person
-//! does. A *node* that is to become part of the cluster says so, and reads the table; all else it
-//! does as a peer.
+//! does. A *node* that is to become part of the cluster says so, and reads the table; for its
+//! dashboard it asks how others are. All else it does as a peer.
 
 use crate::ids::NodeId;
 use crate::net::message::AdminRequest;
@@ -35,7 +35,8 @@ fn row(request: &AdminRequest) -> [Verdict; 3] {
     use ConfigCommand as Change;
     match request {
         //                                            admin   node        client
-        Ask::Status                               => [Yes,    NODE,       Yes],
+        Ask::Status                               => [Yes,    Yes,        Yes],
+        Ask::Vitals | Ask::Samples                => [Yes,    Yes,        CLIENT],
         Ask::Table(_)                             => [Yes,    Yes,        Yes],
         Ask::Execute(_) | Ask::Scan { .. }        => [Yes,    KEYS,       Yes],
         Ask::Init { .. }
@@ -48,6 +49,7 @@ fn row(request: &AdminRequest) -> [Verdict; 3] {
         | Ask::Save { .. }
         | Ask::Saved { .. }
         | Ask::Shift { .. }
+        | Ask::Log(_)
         | Ask::Upgrade { .. }                     => [Yes,    NODE,       CLIENT],
         Ask::Change(change) => match change {
             Change::AddNode { node, .. }          => [Yes,    Only(*node), CLIENT],
@@ -102,7 +104,7 @@ mod tests {
     /// What an admin, a node about itself, a node about another, and a client may do, by the
     /// numbers of the questions, and below `Change` by those of the commands.
     const ASKS: &[(&str, &str)] = &[
-        ("Status", "a..c"),
+        ("Status", "anoc"),
         ("Init", "a..."),
         ("Table", "anoc"),
         ("Execute", "a..c"),
@@ -118,6 +120,9 @@ mod tests {
         ("Save", "a..."),
         ("Saved", "a..."),
         ("Shift", "a..."),
+        ("Vitals", "ano."),
+        ("Samples", "ano."),
+        ("Log", "a..."),
     ];
     const CHANGES: &[(&str, &str)] = &[
         ("Init", "...."),

@@ -1,7 +1,7 @@
 //! What a backup has, beside its dump file: `manifest.json`. It is written last, so a folder without it is no backup.
 
-use crate::history::utc;
 use eraft::ids::Bucket;
+use eraft::report::history::utc;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;

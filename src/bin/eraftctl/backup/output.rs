@@ -2,8 +2,8 @@
 
 use crate::answer::Trouble;
 use crate::progress::Progress;
-use crate::table::bytes;
 use eraft::rdb::DumpOutput;
+use eraft::report::table::bytes;
 use std::fs::File;
 use std::io;
 use std::time::Duration;

@@ -5,7 +5,7 @@ use super::spool::{Spool, nameless};
 use super::upstream::Upstream;
 use crate::answer::{Trouble, say};
 use crate::progress::Progress;
-use crate::table::bytes;
+use eraft::report::table::bytes;
 use std::fs::File;
 use std::io::{self, Seek, Write};
 use std::sync::Arc;

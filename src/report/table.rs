@@ -1,16 +1,16 @@
 //! Answers as tables for people. Plain text without borders, so that the usual tools cut it.
 
-use crate::document::{Document, Group, Node};
-use crate::health;
+use super::document::{Document, Group, Node};
+use super::health;
+use crate::shard::LEVEL_NEWEST;
 use comfy_table::{Table, presets};
-use eraft::shard::LEVEL_NEWEST;
 use std::collections::BTreeSet;
 
 /// The version of this program, as nodes tell theirs.
 const PROGRAM: &str = env!("CARGO_PKG_VERSION");
 
 /// `status`.
-pub(crate) fn status(document: &Document) -> String {
+pub fn status(document: &Document) -> String {
     let mut nodes = plain(&[
         "NODE",
         "ALIVE",
@@ -63,7 +63,7 @@ fn level(document: &Document) -> String {
 }
 
 /// A table without lines.
-pub(crate) fn plain(header: &[&str]) -> Table {
+pub fn plain(header: &[&str]) -> Table {
     let mut table = Table::new();
     table.load_style(presets::NOTHING);
     table.set_header(header);
@@ -147,7 +147,7 @@ fn duration(seconds: u64) -> String {
 }
 
 /// A size in short.
-pub(crate) fn bytes(bytes: u64) -> String {
+pub fn bytes(bytes: u64) -> String {
     let units = ["KiB", "MiB", "GiB", "TiB"];
     let mut size = bytes as f64 / 1024.0;
     if bytes < 1024 {
@@ -167,7 +167,7 @@ mod tests {
 
     #[test]
     fn a_table_names_the_dead_and_the_leader() {
-        let text = status(&crate::status::tests::example());
+        let text = status(&crate::report::status::tests::example());
         assert!(text.contains("n2 leader (lag 10)"), "{text}");
         assert!(text.contains("! node 3: does not answer: no answer"), "{text}");
         assert!(text.contains("1.0 MiB"), "{text}");
@@ -175,7 +175,7 @@ mod tests {
 
     #[test]
     fn leases_are_told_where_they_are_on() {
-        let mut document = crate::status::tests::example();
+        let mut document = crate::report::status::tests::example();
         assert!(!status(&document).contains("leases"));
         let told = document.nodes[0].told.as_mut().expect("it lives");
         (told.lease_reads, told.lease_reads_served) = (true, 7);
@@ -184,7 +184,7 @@ mod tests {
 
     #[test]
     fn an_upgrade_is_offered_once_all_nodes_run_this_program() {
-        let mut document = crate::status::tests::example();
+        let mut document = crate::report::status::tests::example();
         document.feature_level = Some(1);
         document.nodes.pop();
         assert!(!status(&document).contains("upgrade"), "one node runs another program");

@@ -5,12 +5,12 @@
 //! the leader that speaks for the group, and has nearly everything. As long as a majority of the
 //! voters is sound without a node, that node may stop.
 
-use crate::reach::Said;
-use eraft::ids::{GroupId, NodeId};
-use eraft::limits::PROMOTION_LAG_MAX;
-use eraft::net::message::{GroupStatus, NodeStatus};
-use eraft::raft::quorum::majority;
-use eraft::shard::Table;
+use super::said::Said;
+use crate::ids::{GroupId, NodeId};
+use crate::limits::PROMOTION_LAG_MAX;
+use crate::net::message::{GroupStatus, NodeStatus};
+use crate::raft::quorum::majority;
+use crate::shard::Table;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ const GROUPS_NAMED: usize = 20;
 
 /// Something that is not as it should be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-pub(crate) struct Problem {
+pub struct Problem {
     /// The group that has it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) group: Option<u32>,
@@ -40,13 +40,13 @@ impl Problem {
     }
 
     /// In one line.
-    pub(crate) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         lines(std::slice::from_ref(self)).concat()
     }
 }
 
 /// The cluster, as far as it can be seen.
-pub(crate) struct Health<'a> {
+pub struct Health<'a> {
     table: Option<&'a Table>,
     said: &'a [Said],
     nodes: BTreeMap<NodeId, &'a NodeStatus>,
@@ -88,7 +88,7 @@ impl<'a> Group<'a> {
 
 impl<'a> Health<'a> {
     /// Puts together what is known.
-    pub(crate) fn new(table: Option<&'a Table>, said: &'a [Said]) -> Self {
+    pub fn new(table: Option<&'a Table>, said: &'a [Said]) -> Self {
         let answered = said.iter().filter_map(|(_, status)| status.as_ref().ok());
         let nodes: BTreeMap<NodeId, &NodeStatus> =
             answered.map(|status| (status.node, status)).collect();
@@ -112,6 +112,15 @@ impl<'a> Health<'a> {
             let silent = members.into_iter().filter(|node| !group.replicas.contains_key(node));
             (*id, silent.collect())
         })
+    }
+
+    /// How many more of its sound replicas a group can lose; `None`: it does not serve.
+    pub(crate) fn spare(&self, group: GroupId) -> Option<usize> {
+        let group = self.groups.get(&group)?;
+        let needed = majority(group.voters().len());
+        let sound = group.voters().iter().filter(|node| self.weakness(group, **node).is_none());
+        let serves = group.leader().is_some() && group.living().len() >= needed;
+        serves.then(|| sound.count().saturating_sub(needed))
     }
 
     /// Everything that is not as it should be, the worst first.
@@ -231,7 +240,7 @@ impl<'a> Health<'a> {
     }
 
     /// What would be wrong if `node` stopped now and is not; nothing: it may.
-    pub(crate) fn obstacles(&self, node: NodeId) -> Vec<Problem> {
+    pub fn obstacles(&self, node: NodeId) -> Vec<Problem> {
         let Some(table) = self.table else {
             let what = "the config table cannot be read, so nobody knows all groups";
             return vec![Problem::of_group(GroupId::CONFIG, what)];
@@ -309,11 +318,11 @@ fn names(nodes: &[NodeId]) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::tests::cluster;
-    use crate::reach::Endpoint;
-    use crate::status::tests::node_with;
-    use eraft::ids::{Index, Term};
-    use eraft::net::message::ReplicaProgress;
+    use crate::ids::{Index, Term};
+    use crate::net::message::ReplicaProgress;
+    use crate::report::plan::tests::cluster;
+    use crate::report::said::Endpoint;
+    use crate::report::status::tests::node_with;
 
     const ALL: [u32; 3] = [1, 2, 3];
 
@@ -383,6 +392,17 @@ mod tests {
         assert_eq!(problems(&whole()), Vec::<String>::new());
         assert_eq!(can_stop(&whole()), [true; 3]);
         assert_eq!(Health::new(None, &whole()).obstacles(NodeId(1)).len(), 1, "who knows");
+    }
+
+    #[test]
+    fn a_leader_without_a_majority_does_not_count_as_serving() {
+        let spare = |said: &[Said]| Health::new(Some(&cluster()), said).spare(GroupId(1));
+        let mut said = whole();
+        assert_eq!(spare(&said), Some(1));
+        silence(&mut said, 3);
+        assert_eq!(spare(&said), Some(0));
+        silence(&mut said, 2);
+        assert_eq!(spare(&said), None);
     }
 
     #[test]

@@ -1,9 +1,11 @@
 //! Ids as people write them: `2`, or the way they are shown (`g2`, `n2`, `v2`).
 
-use eraft::ids::{GroupId, NodeId};
+use crate::ids::{Bucket, GroupId, NodeId};
+use crate::limits::BUCKETS;
+use crate::shard::BucketRange;
 
 /// Reads a number that may have this letter in front.
-pub(crate) fn parse<T: std::str::FromStr>(text: &str, letter: char) -> Result<T, String> {
+pub fn parse<T: std::str::FromStr>(text: &str, letter: char) -> Result<T, String> {
     let digits = text.strip_prefix(letter).unwrap_or(text);
     // `parse` would take "+2" as well.
     let all_digits = !digits.is_empty() && digits.bytes().all(|byte| byte.is_ascii_digit());
@@ -12,7 +14,7 @@ pub(crate) fn parse<T: std::str::FromStr>(text: &str, letter: char) -> Result<T,
 }
 
 /// A node's id.
-pub(crate) fn node(text: &str) -> Result<NodeId, String> {
+pub fn node(text: &str) -> Result<NodeId, String> {
     match parse(text, 'n')? {
         0 => Err("nodes count from 1".into()),
         id => Ok(NodeId(id)),
@@ -20,8 +22,23 @@ pub(crate) fn node(text: &str) -> Result<NodeId, String> {
 }
 
 /// A group's id.
-pub(crate) fn group(text: &str) -> Result<GroupId, String> {
+pub fn group(text: &str) -> Result<GroupId, String> {
     parse(text, 'g').map(GroupId)
+}
+
+/// Ranges of buckets: `5,9,100-200`. Whether they make sense together is for the table to say.
+pub fn ranges(text: &str) -> Result<Vec<BucketRange>, String> {
+    let range = |word: &str| {
+        let (first, last) = word.split_once('-').unwrap_or((word, word));
+        let bucket = |digits: &str| match parse::<u16>(digits, 'b') {
+            Ok(bucket) if bucket < BUCKETS => Ok(Bucket(bucket)),
+            _ => Err(format!(
+                "{word:?} is no range of buckets such as 0-4095; they count from 0 to 16383"
+            )),
+        };
+        Ok::<_, String>(BucketRange { first: bucket(first)?, last: bucket(last)? })
+    };
+    text.split(',').map(range).collect()
 }
 
 #[cfg(test)]

@@ -1,20 +1,20 @@
 //! What `status --json` prints.
 
-use crate::health::Problem;
+use super::health::Problem;
 use serde::Serialize;
 
 /// The whole answer; `--json` prints it as it is.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Document {
+pub struct Document {
     /// The cluster, once it is born.
-    pub(crate) cluster: Option<String>,
+    pub cluster: Option<String>,
     /// What all its nodes can read and may use; absent if the config group does not answer.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) feature_level: Option<u32>,
     /// All nodes that are known, by id.
     pub(crate) nodes: Vec<Node>,
     /// What is not as it should be, the worst first.
-    pub(crate) problems: Vec<Problem>,
+    pub problems: Vec<Problem>,
     /// All groups, by id; 0 is the config group.
     pub(crate) groups: Vec<Group>,
 }

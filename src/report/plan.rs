@@ -1,19 +1,22 @@
 //! What a change of the table comes to, for people and scripts: two tables put side by side.
 
-use eraft::ids::{Bucket, GroupId, NodeId};
-use eraft::limits::BUCKETS;
-use eraft::shard::{BucketRange, GroupInfo, Table};
+use super::count::{Counts, share_of};
+use super::said::Said;
+use crate::ids::{Bucket, GroupId, NodeId};
+use crate::limits::BUCKETS;
+use crate::shard::{BucketRange, GroupInfo, Table};
 use serde::Serialize;
+use std::collections::BTreeMap;
 
 /// A plan, or what became of it; `--json` prints it as it is.
 #[derive(Clone, Debug, PartialEq, Serialize)]
-pub(crate) struct Document {
+pub struct Document {
     /// It was only asked what would change.
     pub(crate) dry_run: bool,
     /// The version that the plan was made on; `--planned-on` takes it.
     pub(crate) planned_on: u64,
     /// The version that says so; that of the plan if nothing has to change, or nothing was changed.
-    pub(crate) version: u64,
+    pub version: u64,
     /// Something has to change.
     pub(crate) changes: bool,
     /// Buckets whose owner is to be another than now.
@@ -58,6 +61,9 @@ pub(crate) struct Group {
     pub(crate) preferred_leader: u32,
     pub(crate) observers: Vec<u32>,
     pub(crate) secretaries: Vec<u32>,
+    /// Another node than before should lead it.
+    #[serde(skip)]
+    new_leader: bool,
 }
 
 /// A node that changes.
@@ -77,7 +83,7 @@ pub(crate) struct Share {
 
 impl Document {
     /// What lies between `before` and `after`.
-    pub(crate) fn new(before: &Table, after: &Table, dry_run: bool) -> Self {
+    pub fn new(before: &Table, after: &Table, dry_run: bool) -> Self {
         let mut moves: Vec<Move> = Vec::new();
         let mut stay: Vec<BucketRange> = Vec::new();
         for bucket in (0..BUCKETS).map(Bucket) {
@@ -131,8 +137,29 @@ impl Document {
         }
     }
 
+    /// The buckets that would leave an owner.
+    pub fn leaving(&self) -> Vec<Bucket> {
+        let owned = self.moves.iter().filter(|one| one.from.is_some());
+        owned.flat_map(|one| one.range.buckets()).collect()
+    }
+
+    /// Says how much would move, where all buckets were counted.
+    pub fn weigh(&mut self, counts: &Counts, said: &[Said]) {
+        let answered = said.iter().filter_map(|(_, status)| status.as_ref().ok());
+        let led = answered.flat_map(|status| &status.groups).filter(|one| one.role == "leader");
+        let sizes: BTreeMap<u32, _> = led.map(|one| (one.group.0, (one.keys, one.bytes))).collect();
+        for one in &mut self.moves {
+            one.keys = one.range.buckets().map(|bucket| counts.get(&bucket)).sum();
+            let size = one.from.and_then(|group| sizes.get(&group));
+            one.bytes = one
+                .keys
+                .zip(size)
+                .map(|(keys, &(all_keys, all_bytes))| share_of(all_bytes, keys, all_keys));
+        }
+    }
+
     /// For people.
-    pub(crate) fn text(&self) -> String {
+    pub fn text(&self) -> String {
         if !self.changes {
             return format!("nothing to change: version {} says so already", self.version);
         }
@@ -155,6 +182,9 @@ impl Document {
                 if group.id > 0 && !group.joined { " (takes no share)" } else { "" },
                 list(&group.replicas)
             );
+            if group.new_leader {
+                line.push_str(&format!(", to be led by node {}", group.preferred_leader));
+            }
             for (what, nodes) in
                 [("observers", &group.observers), ("secretaries", &group.secretaries)]
             {
@@ -174,7 +204,7 @@ impl Document {
                 line.push_str(&format!(", {keys} keys"));
             }
             if let Some(bytes) = one.bytes {
-                line.push_str(&format!(", about {}", crate::table::bytes(bytes)));
+                line.push_str(&format!(", about {}", crate::report::table::bytes(bytes)));
             }
             lines.push(line);
         }
@@ -202,7 +232,9 @@ fn groups(before: &Table, after: &Table) -> Vec<Group> {
             (info.replicas.clone(), info.joined, helpers)
         };
         let ids = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
-        (was.map(wishes) != Some(wishes(info))).then(|| Group {
+        let new_leader = was.is_some_and(|was| was.preferred_leader != info.preferred_leader);
+        (new_leader || was.map(wishes) != Some(wishes(info))).then(|| Group {
+            new_leader,
             id: group.0,
             born: was.is_none(),
             joined: info.joined,
@@ -235,8 +267,8 @@ fn nodes(before: &Table, after: &Table) -> Vec<Node> {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
-    use eraft::ids::{ClusterId, Incarnation, TableVersion};
-    use eraft::shard::{
+    use crate::ids::{ClusterId, Incarnation, TableVersion};
+    use crate::shard::{
         ConfigCommand, Founder, InitPlan, NodeInfo, Pair, Placement, ReplicatedLimits,
     };
 

@@ -1,12 +1,15 @@
-//! The HTTP port: `/metrics` for Prometheus, `/healthz` (the process lives) and `/readyz` (it can serve).
+//! The HTTP port: `/metrics` for Prometheus, `/healthz` (the process lives) and `/readyz` (it can serve). Other
+//! paths are left to a [`Site`].
 //!
 //! Stands apart from the rest of the network: it gets closures and knows nothing of groups or stores. Its
-//! clients are trusted little: each connection answers one request, lives [`CONNECTION_TIMEOUT`] at most,
-//! and there are never more than [`HTTP_CONNECTIONS_MAX`]: a new one takes the place of the oldest that has
+//! clients are trusted little: each connection answers one request, lives `CONNECTION_TIMEOUT` at most,
+//! and there are never more than `HTTP_CONNECTIONS_MAX`: a new one takes the place of the oldest that has
 //! asked nothing, so that silent ones never keep a probe waiting.
 
-use super::places::{Place, Places, Spares};
+use super::listener::{Bounded, Mortal};
+use super::site::{Body, Site, visit};
 use crate::ids::GroupId;
+use crate::net::tls::RedisAcceptor;
 use hyper::body::Incoming;
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderName};
 use hyper::server::conn::http1;
@@ -16,29 +19,19 @@ use hyper_util::rt::TokioIo;
 use std::convert::Infallible;
 use std::future::Future;
 use std::io;
-use std::net::SocketAddr;
-use std::pin::Pin;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
-use tokio::net::{TcpListener, TcpSocket, TcpStream};
 use tokio::task::JoinSet;
-use tokio::time::{Sleep, timeout};
+use tokio::time::timeout;
 
 /// What can be asked for.
 pub const ROUTES: [&str; 3] = ["/metrics", "/healthz", "/readyz"];
-/// Connections at a time.
-pub const HTTP_CONNECTIONS_MAX: usize = 64;
-/// The life of a connection: request, answer and close.
-pub const CONNECTION_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a stop waits for answers under way.
 pub const STOP_TIMEOUT: Duration = Duration::from_secs(1);
-/// Connections that the system holds for us until they are accepted. When there are more, it drops them, and
-/// they try again a second later.
-const BACKLOG: u32 = 4096;
-/// The pause after a failed accept, which most often means that descriptors have run out.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+const TEXT: &str = "text/plain; charset=utf-8";
 
 /// Why the port does not serve.
 #[derive(Debug, thiserror::Error)]
@@ -85,8 +78,14 @@ pub struct Pages {
 /// A bound HTTP port.
 pub struct HttpServer {
     listener: Bounded,
-    address: SocketAddr,
-    pages: Pages,
+    served: Served,
+}
+
+#[derive(Clone)]
+struct Served {
+    pages: Option<Pages>,
+    site: Option<Site>,
+    tls: Option<RedisAcceptor>,
 }
 
 impl HttpServer {
@@ -95,18 +94,38 @@ impl HttpServer {
     /// # Errors
     /// When the address cannot be had.
     pub async fn bind(address: SocketAddr, pages: Pages) -> Result<Self, HttpError> {
-        let bind_error = |source| HttpError::Bind { address, source };
-        let listener = listen(address).map_err(bind_error)?;
-        let address = listener.local_addr().map_err(bind_error)?;
-        let places = Places::new(HTTP_CONNECTIONS_MAX, Spares::Nobody);
-        let listener = Bounded { listener, places, life: CONNECTION_TIMEOUT };
-        Ok(Self { listener, address, pages })
+        Self::open(address, Served { pages: Some(pages), site: None, tls: None })
+    }
+
+    /// Binds `address` for a site alone, with TLS. Must be called within a runtime.
+    ///
+    /// # Errors
+    /// When the address cannot be had.
+    pub fn bind_tls(
+        address: SocketAddr,
+        tls: RedisAcceptor,
+        site: Site,
+    ) -> Result<Self, HttpError> {
+        Self::open(address, Served { pages: None, site: Some(site), tls: Some(tls) })
+    }
+
+    fn open(address: SocketAddr, served: Served) -> Result<Self, HttpError> {
+        let listener =
+            Bounded::bind(address).map_err(|source| HttpError::Bind { address, source })?;
+        Ok(Self { listener, served })
+    }
+
+    /// Leaves all other paths to `site`.
+    #[must_use]
+    pub fn with_site(mut self, site: Site) -> Self {
+        self.served.site = Some(site);
+        self
     }
 
     /// The address that was bound.
     #[must_use]
     pub fn address(&self) -> SocketAddr {
-        self.address
+        self.listener.address
     }
 
     /// Serves until `stop` completes, and then [`STOP_TIMEOUT`] longer at most.
@@ -116,7 +135,7 @@ impl HttpServer {
             tokio::select! {
                 () = &mut stop => break,
                 stream = self.listener.accept() => {
-                    answering.spawn(serve(stream, self.pages.clone()));
+                    answering.spawn(serve(stream, self.served.clone()));
                 }
                 Some(_) = answering.join_next() => {}
             }
@@ -127,159 +146,78 @@ impl HttpServer {
     }
 }
 
-fn listen(address: SocketAddr) -> io::Result<TcpListener> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
-    socket.set_reuseaddr(true)?;
-    socket.bind(address)?;
-    socket.listen(BACKLOG)
-}
-
 /// Each connection answers once; a scraper opens a new one every few seconds, which costs nothing.
-async fn serve(stream: Mortal, pages: Pages) {
-    let answer = service_fn(|request: Request<Incoming>| {
-        std::future::ready(Ok::<_, Infallible>(answer(&request, &pages)))
+async fn serve(stream: Mortal, served: Served) {
+    let (from, streams, served) = (stream.from, &stream.streams.clone(), &served);
+    let answer = service_fn(|request| async move {
+        let response = answer(request, from, served).await;
+        streams.store(matches!(response.body(), Body::Stream(_)), Relaxed);
+        Ok::<_, Infallible>(response)
     });
-    let connection =
-        http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), answer);
-    if let Err(error) = connection.await {
+    let mut http = http1::Builder::new();
+    http.keep_alive(false);
+    let ended = match &served.tls {
+        None => http.serve_connection(TokioIo::new(stream), answer).await,
+        Some(tls) => match tls.accept(stream).await {
+            Ok(stream) => http.serve_connection(TokioIo::new(stream), answer).await,
+            Err(error) => return tracing::debug!(%error, "an HTTPS handshake failed"),
+        },
+    };
+    if let Err(error) = ended {
         tracing::debug!(%error, "an HTTP connection ended early");
     }
 }
 
-fn answer(request: &Request<Incoming>, pages: &Pages) -> Response<String> {
-    let page = ROUTES.iter().position(|route| *route == request.uri().path());
-    if page.is_some() && !matches!(*request.method(), Method::GET | Method::HEAD) {
-        return response(StatusCode::METHOD_NOT_ALLOWED, (ALLOW, "GET,HEAD"), String::new());
-    }
-    let text = (CONTENT_TYPE, "text/plain; charset=utf-8");
-    match page {
-        Some(0) => {
+async fn answer(request: Request<Incoming>, from: IpAddr, served: &Served) -> Response<Body> {
+    let page = served.pages.as_ref().and_then(|pages| page(&request, pages));
+    let answered = match (page, &served.site) {
+        (Some(page), _) => Ok(page),
+        (None, Some(site)) => visit(site, request, from).await,
+        (None, None) => Err(StatusCode::NOT_FOUND),
+    };
+    answered.unwrap_or_else(|status| response(status, (CONTENT_TYPE, TEXT), String::new()))
+}
+
+fn page(request: &Request<Incoming>, pages: &Pages) -> Option<Response<Body>> {
+    Some(match ROUTES.iter().position(|route| *route == request.uri().path())? {
+        _ if !matches!(*request.method(), Method::GET | Method::HEAD) => {
+            response(StatusCode::METHOD_NOT_ALLOWED, (ALLOW, "GET,HEAD"), String::new())
+        }
+        0 => {
             let kind = (CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8");
             response(StatusCode::OK, kind, (pages.metrics)())
         }
-        Some(1) => response(StatusCode::OK, text, "ok\n".to_owned()),
-        Some(_) => readyz((pages.readiness)()),
-        None => response(StatusCode::NOT_FOUND, text, String::new()),
-    }
+        1 => response(StatusCode::OK, (CONTENT_TYPE, TEXT), "ok\n".to_owned()),
+        _ => readyz((pages.readiness)()),
+    })
 }
 
-fn response(status: StatusCode, header: (HeaderName, &str), body: String) -> Response<String> {
-    let response = Response::builder().status(status).header(header.0, header.1).body(body);
-    response.expect("names and values that HTTP has")
+fn response(status: StatusCode, header: (HeaderName, &str), body: String) -> Response<Body> {
+    let response = Response::builder().status(status).header(header.0, header.1);
+    response.body(Body::Whole(body.into())).expect("names and values that HTTP has")
 }
 
-fn readyz(readiness: Readiness) -> Response<String> {
+fn readyz(readiness: Readiness) -> Response<Body> {
     #[derive(serde::Serialize)]
-    struct Body {
+    struct Told {
         ready: bool,
         #[serde(flatten)]
         readiness: Readiness,
     }
     let ready = readiness.is_ready();
     let status = if ready { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE };
-    let body = serde_json::to_string(&Body { ready, readiness })
+    let body = serde_json::to_string(&Told { ready, readiness })
         .expect("a struct of numbers and strings is JSON");
     response(status, (CONTENT_TYPE, "application/json"), body + "\n")
-}
-
-/// A listener whose connections share a bounded number of places.
-struct Bounded {
-    listener: TcpListener,
-    places: Arc<Places>,
-    life: Duration,
-}
-
-impl Bounded {
-    async fn accept(&mut self) -> Mortal {
-        loop {
-            match self.listener.accept().await {
-                Ok((stream, _)) => {
-                    let place = self.places.take().expect("nobody is spared");
-                    let end = Box::pin(tokio::time::sleep(self.life));
-                    return Mortal { stream, end, place };
-                }
-                Err(error) => {
-                    tracing::debug!(%error, "accepting an HTTP connection failed");
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
-                }
-            }
-        }
-    }
-}
-
-/// A connection that fails at the end of its time, whatever its peer does or leaves undone, or when its
-/// place is needed.
-struct Mortal {
-    stream: TcpStream,
-    end: Pin<Box<Sleep>>,
-    place: Place,
-}
-
-impl Mortal {
-    fn check(&mut self, context: &mut Context<'_>) -> io::Result<()> {
-        let is_over = self.end.as_mut().poll(context).is_ready();
-        if is_over || self.place.poll_lost(context).is_ready() {
-            return Err(io::ErrorKind::TimedOut.into());
-        }
-        Ok(())
-    }
-
-    /// It has asked, and gets its answer: it goes after those that say nothing.
-    fn answer(&mut self, context: &mut Context<'_>) -> io::Result<()> {
-        self.place.set_busy(true);
-        self.check(context)
-    }
-}
-
-impl AsyncRead for Mortal {
-    fn poll_read(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        buffer: &mut ReadBuf<'_>,
-    ) -> Poll<io::Result<()>> {
-        self.check(context)?;
-        Pin::new(&mut self.stream).poll_read(context, buffer)
-    }
-}
-
-impl AsyncWrite for Mortal {
-    fn poll_write(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        bytes: &[u8],
-    ) -> Poll<io::Result<usize>> {
-        self.answer(context)?;
-        Pin::new(&mut self.stream).poll_write(context, bytes)
-    }
-
-    fn poll_write_vectored(
-        mut self: Pin<&mut Self>,
-        context: &mut Context<'_>,
-        parts: &[io::IoSlice<'_>],
-    ) -> Poll<io::Result<usize>> {
-        self.answer(context)?;
-        Pin::new(&mut self.stream).poll_write_vectored(context, parts)
-    }
-
-    fn is_write_vectored(&self) -> bool {
-        self.stream.is_write_vectored()
-    }
-
-    fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        self.check(context)?;
-        Pin::new(&mut self.stream).poll_flush(context)
-    }
-
-    fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(context)
-    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::net::http::{CONNECTION_TIMEOUT, HTTP_CONNECTIONS_MAX};
     use std::sync::atomic::{AtomicBool, Ordering};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpStream;
     use tokio::sync::oneshot;
 
     async fn ask(address: SocketAddr, request: &str) -> String {
