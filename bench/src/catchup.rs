@@ -10,10 +10,10 @@ use clap::Args;
 
 use crate::Place;
 use crate::eraft::{Dev, NODES, Programs, Status};
-use crate::load::{self, Load};
+use crate::load::{self, Load, Rate};
 use crate::process::{Server, resident_bytes};
 use crate::report::{mib, rate};
-use crate::session::Op;
+use crate::requests::Op;
 use crate::system::Work;
 
 /// Options of `catchup`.
@@ -71,7 +71,7 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
         warm_up: Duration::ZERO,
         time: Duration::from_secs(options.limit),
         threads: 1,
-        rate: None,
+        rate: Rate::Highest,
     };
     let back = Instant::now();
     let follower = Server::start(line[0].as_ref(), &line[1..], &work.path().join("follower.log"))?;

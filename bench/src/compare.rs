@@ -6,6 +6,7 @@
 //! ratios, each taken within seconds.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
@@ -13,14 +14,15 @@ use clap::Args;
 use serde::Serialize;
 
 use crate::Place;
+use crate::baseline::{Baseline, Ratios};
 use crate::disk::Probe;
 use crate::eraft::{Dev, Programs};
-use crate::load::{self, Load};
+use crate::load::{self, Load, Rate};
 use crate::outside;
 use crate::process;
 use crate::report::{median, rate, table};
-use crate::session::Op;
 use crate::system::{Kind, System, Work};
+use crate::workloads::Workload;
 
 /// Options of `compare`.
 #[derive(Args)]
@@ -34,11 +36,11 @@ pub struct Options {
     /// Unmeasured seconds before each
     #[arg(long, default_value_t = 0.7)]
     warm_up: f64,
-    /// Only the workloads whose name contains this
-    #[arg(long)]
-    only: Option<String>,
+    /// Only the workloads whose name contains one of these; `^` stands for its start (`^set-,zadd`)
+    #[arg(long, value_delimiter = ',')]
+    only: Vec<String>,
     /// Only these systems
-    #[arg(long, value_delimiter = ',', default_values_t = [Kind::Eraft, Kind::Etcd, Kind::Redis], value_enum)]
+    #[arg(long, value_delimiter = ',', default_values_t = [Kind::Eraft, Kind::Etcd, Kind::Redis, Kind::RedisWait], value_enum)]
     systems: Vec<Kind>,
     /// Keys that exist, and that requests are drawn from
     #[arg(long, default_value_t = 100_000)]
@@ -49,41 +51,36 @@ pub struct Options {
     /// Threads of the load generator
     #[arg(long, default_value_t = 1)]
     threads: usize,
+    /// Another build of eraftd, measured beside the others
+    #[arg(long, value_name = "ERAFTD")]
+    before: Option<PathBuf>,
+    /// Write eraft's rates and CPU, as ratios to this run's Redis, into this file
+    #[arg(long, value_name = "FILE")]
+    save: Option<PathBuf>,
+    /// Exit with 1 if a ratio is worse than in this file of --save; what is taken out there is not judged
+    #[arg(long, value_name = "FILE")]
+    against: Option<PathBuf>,
+    /// By how many percent it may be worse
+    #[arg(long, default_value_t = 10, requires = "against")]
+    tolerance: u16,
 }
 
-/// One row of the comparison.
-struct Workload {
-    name: &'static str,
-    op: Op,
-    connections: usize,
-    pipeline: usize,
-    /// Systems it makes sense for.
-    kinds: &'static [Kind],
+impl Options {
+    fn workloads(&self) -> Result<Vec<Workload>> {
+        let mut chosen = Workload::all();
+        let is_named = |name: &str| self.only.iter().any(|only| format!("^{name}").contains(only));
+        chosen.retain(|workload| self.only.is_empty() || is_named(&workload.name));
+        let names: Vec<String> = Workload::all().into_iter().map(|one| one.name).collect();
+        ensure!(!chosen.is_empty(), "no workload has that name; there are {}", names.join(", "));
+        Ok(chosen)
+    }
 }
-
-const ALL: &[Kind] = &[Kind::Eraft, Kind::Etcd, Kind::Redis];
-
-const WORKLOADS: &[Workload] = &[
-    Workload { name: "set-1", op: Op::Set, connections: 1, pipeline: 1, kinds: ALL },
-    Workload { name: "set-32", op: Op::Set, connections: 32, pipeline: 1, kinds: ALL },
-    Workload { name: "set-256", op: Op::Set, connections: 256, pipeline: 1, kinds: ALL },
-    Workload { name: "get-1", op: Op::Get, connections: 1, pipeline: 1, kinds: ALL },
-    Workload { name: "get-256", op: Op::Get, connections: 256, pipeline: 1, kinds: ALL },
-    // etcd has no pipelines.
-    Workload {
-        name: "set-64x16",
-        op: Op::Set,
-        connections: 64,
-        pipeline: 16,
-        kinds: &[Kind::Eraft, Kind::Redis],
-    },
-];
 
 /// One measurement of one system.
 #[derive(Clone, Serialize)]
 struct Sample {
     round: usize,
-    workload: &'static str,
+    workload: String,
     system: Kind,
     per_second: f64,
     p50_us: u64,
@@ -102,11 +99,13 @@ struct Sample {
 
 /// Runs the comparison.
 pub async fn run(place: &Place, options: &Options) -> Result<bool> {
-    let chosen: Vec<&Workload> = WORKLOADS
-        .iter()
-        .filter(|w| options.only.as_deref().is_none_or(|only| w.name.contains(only)))
-        .collect();
-    ensure!(!chosen.is_empty(), "no workload has that name");
+    let chosen = options.workloads()?;
+    let before = options.against.as_deref().map(Baseline::read).transpose()?;
+    ensure!(
+        before.is_none() && options.save.is_none()
+            || [Kind::Eraft, Kind::Redis].iter().all(|kind| options.systems.contains(kind)),
+        "--save and --against need eraft and redis among --systems"
+    );
     let begun = Instant::now();
     let work = Work::create(place)?;
     let mut probe = Probe::create(&work.path().join("probe"))?;
@@ -118,11 +117,11 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
             let raw = probe.rate(Duration::from_millis(300))?;
             let count = systems.len();
             systems.rotate_left(round % count);
-            for system in systems.iter().filter(|s| workload.kinds.contains(&s.kind)) {
+            for system in systems.iter().filter(|s| workload.suits(s.kind)) {
                 let mut sample = measure(options, workload, system, round).await?;
                 sample.raw_syncs_per_second = raw;
                 eprintln!(
-                    "round {} {:<9} {:<5} {:>9}/s  p50 {:>6} us  p99 {:>7} us  errors {}  (raw {:.0}/s){}",
+                    "round {} {:<12} {:<10} {:>9}/s  p50 {:>6} us  p99 {:>7} us  errors {}  (raw {:.0}/s){}",
                     round + 1,
                     workload.name,
                     system.kind.name(),
@@ -146,17 +145,48 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
         print!("{}", summary(&chosen, &samples));
         println!("({} rounds, {:.0} s altogether)", options.rounds, begun.elapsed().as_secs_f64());
     }
-    Ok(samples.iter().all(|sample| sample.errors == 0))
+    let found = baseline(&chosen, &samples);
+    if let Some(file) = &options.save {
+        found.save(file)?;
+    }
+    let tolerance = f64::from(options.tolerance) / 100.0;
+    let falls = before.map_or(Ok(Vec::new()), |before| found.falls(&before, tolerance))?;
+    falls.iter().for_each(|fall| eprintln!("{fall}"));
+    Ok(falls.is_empty() && samples.iter().all(|sample| sample.errors == 0))
+}
+
+/// eraft's figures of a workload divided by those of another system, if both ran.
+fn ratios(samples: &[Sample], workload: &str, other: Kind) -> Ratios {
+    let of = |kind| samples.iter().filter(move |s| s.workload == workload && s.system == kind);
+    let ratio = |figure: fn(&Sample) -> f64| {
+        let both = of(Kind::Eraft).zip(of(other));
+        let rounds: Vec<f64> =
+            both.map(|(ours, its)| figure(ours) / figure(its).max(1e-9)).collect();
+        (other != Kind::Eraft && !rounds.is_empty()).then(|| median(rounds))
+    };
+    Ratios { rate: ratio(|s| s.per_second), cpu: ratio(|s| s.server_cpu_per_1000) }
+}
+
+fn baseline(workloads: &[Workload], samples: &[Sample]) -> Baseline {
+    let row = |one: &Workload| (one.name.clone(), ratios(samples, &one.name, Kind::Redis));
+    Baseline(workloads.iter().map(row).collect())
 }
 
 /// Starts and fills every chosen system.
 async fn start(place: &Place, options: &Options, work: &Work) -> Result<Vec<System>> {
     let mut systems = Vec::new();
-    for &kind in &options.systems {
+    for &kind in options.systems.iter().chain(options.before.as_ref().map(|_| &Kind::Before)) {
         let mut system = match kind {
-            Kind::Eraft => Dev::start(&Programs::find(place)?, work.path(), false).await?.system,
+            Kind::Eraft => Dev::start_with(&Programs::find(place)?, work.path(), &[]).await?.system,
             Kind::Etcd => outside::etcd(work.path())?,
-            Kind::Redis => outside::redis(work.path())?,
+            Kind::Redis | Kind::RedisWait => outside::redis(work.path(), kind)?,
+            Kind::Before => {
+                let programs =
+                    Programs::find(&Place { eraftd: options.before.clone(), ..place.clone() })?;
+                let folder = work.path().join("before");
+                std::fs::create_dir(&folder)?;
+                System { kind, ..Dev::start_with(&programs, &folder, &[]).await?.system }
+            }
         };
         system.wait_until_serving().await?;
         load::fill(system.protocol, &system.addresses, 0..options.keys, options.value, 100).await?;
@@ -181,7 +211,7 @@ async fn measure(
         warm_up: Duration::from_secs_f64(options.warm_up),
         time: Duration::from_secs_f64(options.seconds),
         threads: options.threads,
-        rate: None,
+        rate: Rate::Highest,
     };
     let processes = system.processes.clone();
     let cpu =
@@ -192,7 +222,7 @@ async fn measure(
     let generator_cpu = after.1 - before.1;
     Ok(Sample {
         round,
-        workload: workload.name,
+        workload: workload.name.clone(),
         system: system.kind,
         per_second: outcome.rate(),
         p50_us: outcome.latency.value_at_quantile(0.5),
@@ -207,7 +237,7 @@ async fn measure(
 }
 
 /// The table of medians.
-fn summary(workloads: &[&Workload], samples: &[Sample]) -> String {
+fn summary(workloads: &[Workload], samples: &[Sample]) -> String {
     let heads = [
         "workload",
         "system",
@@ -220,6 +250,7 @@ fn summary(workloads: &[&Workload], samples: &[Sample]) -> String {
         "generator busy",
         "raw syncs/s",
         "eraft is",
+        "its CPU",
     ];
     let mut rows = vec![heads.map(str::to_owned).to_vec()];
     for workload in workloads {
@@ -229,16 +260,10 @@ fn summary(workloads: &[&Workload], samples: &[Sample]) -> String {
         }
         for (kind, cells) in &by_kind {
             let of = |figure: fn(&Sample) -> f64| median(cells.iter().map(|s| figure(s)).collect());
-            let ratio = match by_kind.get(&Kind::Eraft) {
-                Some(ours) if *kind != Kind::Eraft => {
-                    let per_round =
-                        ours.iter().zip(cells).map(|(o, t)| o.per_second / t.per_second.max(0.001));
-                    format!("{:.2} x", median(per_round.collect()))
-                }
-                _ => String::new(),
-            };
+            let ratios = ratios(samples, &workload.name, *kind);
+            let times = |ratio: Option<f64>| ratio.map(|r| format!("{r:.2} x")).unwrap_or_default();
             rows.push(vec![
-                workload.name.into(),
+                workload.name.clone(),
                 kind.name().into(),
                 rate(of(|s| s.per_second)),
                 format!("{:.0}", of(|s| s.p50_us as f64)),
@@ -248,7 +273,8 @@ fn summary(workloads: &[&Workload], samples: &[Sample]) -> String {
                 format!("{:.1}", of(|s| s.generator_cpu_per_1000 * 1000.0)),
                 format!("{:.0} %", of(|s| s.generator_busy) * 100.0),
                 format!("{:.0}", of(|s| s.raw_syncs_per_second)),
-                ratio,
+                times(ratios.rate),
+                times(ratios.cpu),
             ]);
         }
     }

@@ -71,7 +71,14 @@ pub struct Dev {
 
 impl Dev {
     /// Starts three nodes under `work` and waits for `ready`. `restart` brings dead nodes back by themselves.
+    /// Two groups share the buckets, as moves need it.
     pub async fn start(programs: &Programs, work: &Path, restart: bool) -> Result<Dev> {
+        let flags: &[&str] = if restart { &["--groups=2", "--restart"] } else { &["--groups=2"] };
+        Self::start_with(programs, work, flags).await
+    }
+
+    /// The same with the defaults of `eraftd dev`, and these flags.
+    pub async fn start_with(programs: &Programs, work: &Path, flags: &[&str]) -> Result<Dev> {
         let folder = work.join("eraft");
         let log = work.join("eraft.log");
         let (port, http) = (port::eraft(NODES)?, port::row(NODES)?);
@@ -83,11 +90,8 @@ impl Dev {
             port.to_string(),
             "--http-port".into(),
             http.to_string(),
-            // Moves need two that share the buckets.
-            "--groups".into(),
-            "2".into(),
         ];
-        args.extend(restart.then(|| "--restart".to_owned()));
+        args.extend(flags.iter().map(|&flag| flag.to_owned()));
         let mut server = Server::start(&programs.eraftd, args, &log)?;
         let deadline = Instant::now() + START_LIMIT;
         while !fs::read_to_string(&log)?.lines().any(|line| line == "ready") {

@@ -10,10 +10,10 @@ use clap::Args;
 
 use crate::Place;
 use crate::eraft::{Dev, NODES, Programs};
-use crate::load::{self, Load};
+use crate::load::{self, Load, Rate};
 use crate::process;
 use crate::report::{median, rate};
-use crate::session::Op;
+use crate::requests::Op;
 use crate::system::Work;
 
 /// Options of `follower-down`.
@@ -59,7 +59,7 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
             warm_up: Duration::from_secs(2),
             time: Duration::from_secs_f64(options.seconds),
             threads: 1,
-            rate: None,
+            rate: Rate::Highest,
         };
         let cpu = {
             let processes: Vec<u32> =

@@ -10,7 +10,8 @@ use anyhow::{Context, Result};
 use hdrhistogram::Histogram;
 use tokio::task::LocalSet;
 
-use crate::session::{Op, Protocol, Session, Values};
+use crate::requests::{Op, Values};
+use crate::session::{Protocol, Session};
 
 /// How long after the end a request may still be outstanding before it counts as an error.
 const GRACE: Duration = Duration::from_secs(5);
@@ -36,14 +37,26 @@ pub struct Load {
     pub time: Duration,
     /// Threads of the generator.
     pub threads: usize,
-    /// Requests per second of all connections together, at most.
-    pub rate: Option<f64>,
+    /// Requests per second of all connections together.
+    pub rate: Rate,
+}
+
+/// When a connection sends its next request.
+#[derive(Clone, Copy)]
+pub enum Rate {
+    /// As soon as the last one is answered.
+    Highest,
+    /// One that is late goes on at once, and does not make up for it.
+    AtMost(f64),
+    /// One that is late makes up for it, and its requests count from when they were due.
+    Steady(f64),
 }
 
 impl Load {
     /// How often each connection sends its next pipeline, if the rate is limited.
     fn pace(&self) -> Option<Duration> {
-        let pipelines = self.rate? / self.pipeline as f64;
+        let (Rate::AtMost(rate) | Rate::Steady(rate)) = self.rate else { return None };
+        let pipelines = rate / self.pipeline as f64;
         Some(Duration::from_secs_f64(self.connections as f64 / pipelines))
     }
 }
@@ -212,13 +225,14 @@ async fn connection(
     span: Span,
     tally: &RefCell<Outcome>,
 ) {
-    let mut keys = vec![0; load.pipeline];
-    // Connections begin at different times; one that is late goes on at once, and does not make up for it.
+    let mut keys = vec![0; load.pipeline * load.op.numbers()];
+    // Connections begin at different times.
     let mut next = Instant::now() + load.pace().unwrap_or_default().mul_f64(fastrand::f64());
     loop {
+        let due = matches!(load.rate, Rate::Steady(_)).then_some(next);
         if let Some(pace) = load.pace() {
             tokio::time::sleep_until(next.into()).await;
-            next = (next + pace).max(Instant::now());
+            next = (next + pace).max(due.unwrap_or_else(Instant::now));
         }
         let sent = Instant::now();
         if sent >= span.end {
@@ -244,11 +258,11 @@ async fn connection(
                     tally.fail(errors, || format!("{address}: an error reply"));
                 }
                 if answered >= span.start && answered <= span.end {
-                    tally.done += (load.pipeline - errors) as u64;
+                    tally.done += load.pipeline.saturating_sub(errors) as u64;
                 }
                 // Latencies of requests begun in time count even if they end late: a stall must show.
                 if sent >= span.start {
-                    let micros = (answered - sent).as_micros() as u64;
+                    let micros = (answered - due.unwrap_or(sent)).as_micros() as u64;
                     tally.latency.saturating_record(micros.max(1));
                 }
             }

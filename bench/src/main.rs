@@ -4,6 +4,7 @@
 //! also after Ctrl-C. Figures of different runs must not be compared: the sync rate of a disk varies by a factor of
 //! ten between two minutes, which is why every run measures all systems in turn, and the raw sync rate beside them.
 
+mod baseline;
 mod catchup;
 mod compare;
 mod disk;
@@ -18,8 +19,11 @@ mod outside;
 mod port;
 mod process;
 mod report;
+mod requests;
 mod session;
 mod system;
+mod tails;
+mod workloads;
 
 use std::path::PathBuf;
 
@@ -56,6 +60,8 @@ pub struct Place {
 enum Command {
     /// eraft, etcd and Redis in turn under the same load: rates, latencies, CPU, and the raw sync rate
     Compare(compare::Options),
+    /// The slowest writes at a steady rate, compactions included
+    Tails(tails::Options),
     /// kill -9 of the leader, again and again: time to the first successful write
     Failover(failover::Options),
     /// Throughput with one follower dead, beside the throughput with all alive
@@ -100,6 +106,7 @@ fn main() -> std::process::ExitCode {
 async fn run(cli: Cli) -> anyhow::Result<bool> {
     match cli.command {
         Command::Compare(options) => compare::run(&cli.place, &options).await,
+        Command::Tails(options) => tails::run(&cli.place, &options).await,
         Command::Failover(options) => failover::run(&cli.place, &options).await,
         Command::FollowerDown(options) => follower::run(&cli.place, &options).await,
         Command::Memory(options) => memory::run(&cli.place, &options).await,

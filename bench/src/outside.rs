@@ -1,7 +1,7 @@
 //! The others: etcd as three nodes, Redis with a sync for every write. Both as their makers ship them, except for
 //! what the comparison demands: loopback, their own folders, and for Redis the append-only file synced each time.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use anyhow::Result;
 
@@ -49,35 +49,31 @@ pub fn etcd(work: &Path) -> Result<System> {
     })
 }
 
-/// Starts one Redis under `work`.
-pub fn redis(work: &Path) -> Result<System> {
-    let program = find_program("redis-server", "redis-server")?;
-    let port = port::row(1)?;
-    let folder = work.join("redis");
-    std::fs::create_dir(&folder)?;
-    let log = work.join("redis.log");
-    let (port_text, folder_text) = (port.to_string(), folder.display().to_string());
-    let args = [
-        "--port",
-        &port_text,
-        "--bind",
-        "127.0.0.1",
-        "--dir",
-        &folder_text,
-        "--appendonly",
-        "yes",
-        "--appendfsync",
-        "always",
-        // No snapshots beside the append-only file.
-        "--save",
-        "",
-    ];
-    let server = Server::start(&program, args, &log)?;
+/// Starts a Redis under `work`, and for [`Kind::RedisWait`] a replica of it.
+pub fn redis(work: &Path, kind: Kind) -> Result<System> {
+    let port = port::row(2)?;
+    let (mut servers, mut protocol) = (vec![one_redis(work, port, &[])?], Protocol::Resp);
+    if kind == Kind::RedisWait {
+        servers.push(one_redis(work, port + 1, &["--replicaof", "127.0.0.1", &port.to_string()])?);
+        protocol = Protocol::RespWait;
+    }
     Ok(System {
-        kind: Kind::Redis,
-        protocol: Protocol::Resp,
+        kind,
+        protocol,
         addresses: vec![format!("127.0.0.1:{port}")],
-        processes: vec![server.pid()],
-        servers: vec![(server, log)],
+        processes: servers.iter().map(|(server, _)| server.pid()).collect(),
+        servers,
     })
+}
+
+fn one_redis(work: &Path, port: u16, more: &[&str]) -> Result<(Server, PathBuf)> {
+    let program = find_program("redis-server", "redis-server")?;
+    let folder = work.join(format!("redis-{port}"));
+    std::fs::create_dir(&folder)?;
+    let log = folder.with_extension("log");
+    let (port, folder) = (port.to_string(), folder.display().to_string());
+    let place = ["--port", &port, "--bind", "127.0.0.1", "--dir", &folder];
+    // No snapshots beside the append-only file.
+    let files = ["--appendonly", "yes", "--appendfsync", "always", "--save", ""];
+    Ok((Server::start(&program, [&place, &files, more].concat(), &log)?, log))
 }

@@ -1,52 +1,25 @@
 //! One connection to one server, and what is sent on it. The two protocols differ only here; the loop that drives
 //! them is the same (`load`).
 //!
-//! The RESP side is as lean as it can be: requests are templates in which only the key and the value's start are
-//! overwritten, replies are only counted and checked for errors. So the generator takes little of the processor that
-//! the servers need, and what it takes is reported.
+//! Replies of RESP are only counted and checked for errors.
 
 use anyhow::{Result, bail};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
-/// What a request does.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Op {
-    /// Write one value.
-    Set,
-    /// Read one value, linearizable where the system can.
-    Get,
-}
+use crate::requests::{Op, Template, Values, key};
+
+const WAIT: &[u8] = b"*3\r\n$4\r\nWAIT\r\n$1\r\n1\r\n$1\r\n0\r\n";
 
 /// The protocol of a system.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Protocol {
     /// Redis and eraft.
     Resp,
+    /// The same, with `WAIT 1 0` behind each pipeline that writes.
+    RespWait,
     /// etcd v3 (gRPC).
     Etcd,
-}
-
-/// Random bytes that values are cut from, so that compression wins nothing.
-pub struct Values(Vec<u8>);
-
-impl Values {
-    /// A pool from which values of up to `bytes` can be cut.
-    pub fn new(bytes: usize) -> Values {
-        let mut pool = vec![0; bytes + 64 * 1024];
-        fastrand::Rng::with_seed(7).fill(&mut pool);
-        Values(pool)
-    }
-
-    fn cut(&self, bytes: usize) -> &[u8] {
-        let at = fastrand::usize(..self.0.len() - bytes);
-        &self.0[at..at + bytes]
-    }
-}
-
-/// The key of a number; all have one length.
-pub fn key(number: u64) -> String {
-    format!("key:{number:012}")
 }
 
 /// One connection.
@@ -61,13 +34,15 @@ impl Session {
     /// Connects to `address` (host and port).
     pub async fn connect(protocol: Protocol, address: &str, value_bytes: usize) -> Result<Session> {
         Ok(match protocol {
-            Protocol::Resp => Session::Resp(Box::new(Resp::connect(address, value_bytes).await?)),
+            Protocol::Resp | Protocol::RespWait => {
+                Session::Resp(Box::new(Resp::connect(protocol, address, value_bytes).await?))
+            }
             Protocol::Etcd => Session::Etcd(Box::new(Etcd::connect(address, value_bytes).await?)),
         })
     }
 
-    /// Sends one request for each key and waits for all answers; returns how many were errors. On RESP they go out
-    /// as one pipeline, on etcd (which has none) as one transaction.
+    /// Sends one request for each [`Op::numbers`] keys and waits for all answers; returns how many were errors. On RESP
+    /// they go out as one pipeline, on etcd (which has none) as one transaction.
     pub async fn call(&mut self, op: Op, keys: &[u64], values: &Values) -> Result<usize> {
         match self {
             Session::Resp(resp) => resp.call(op, keys, values).await,
@@ -79,80 +54,47 @@ impl Session {
 /// See [`Session::Resp`].
 pub struct Resp {
     stream: TcpStream,
-    set: Template,
-    get: Template,
+    waits: bool,
+    value_bytes: usize,
+    /// What was done last, the numbers that it takes, and its requests with the next one first.
+    last: Option<(Op, usize, Vec<Template>)>,
     out: Vec<u8>,
     replies: Replies,
 }
 
-/// A formatted request and where its changing parts are.
-struct Template {
-    bytes: Vec<u8>,
-    key_at: usize,
-    value_at: usize,
-    value_bytes: usize,
-}
-
 impl Resp {
-    async fn connect(address: &str, value_bytes: usize) -> Result<Resp> {
+    async fn connect(protocol: Protocol, address: &str, value_bytes: usize) -> Result<Resp> {
         let stream = TcpStream::connect(address).await?;
         stream.set_nodelay(true)?;
+        let waits = protocol == Protocol::RespWait;
         Ok(Resp {
             stream,
-            set: Template::set(value_bytes),
-            get: Template::get(),
+            waits,
+            value_bytes,
+            last: None,
             out: Vec::new(),
             replies: Replies::default(),
         })
     }
 
     async fn call(&mut self, op: Op, keys: &[u64], values: &Values) -> Result<usize> {
+        self.last.take_if(|(last, ..)| *last != op);
+        let (_, numbers, templates) =
+            self.last.get_or_insert_with(|| (op, op.numbers(), op.templates(self.value_bytes)));
         self.out.clear();
-        for &number in keys {
-            match op {
-                Op::Set => self.set.append(&mut self.out, number, values),
-                Op::Get => self.get.append(&mut self.out, number, values),
-            }
+        let (mut commands, mut writes) = (0, false);
+        for numbers in keys.chunks(*numbers) {
+            templates[0].append(&mut self.out, numbers, values);
+            commands += templates[0].commands;
+            writes |= templates[0].writes;
+            templates.rotate_left(1);
+        }
+        if self.waits && writes {
+            self.out.extend_from_slice(WAIT);
+            commands += 1;
         }
         self.stream.write_all(&self.out).await?;
-        self.replies.take(&mut self.stream, keys.len()).await
-    }
-}
-
-impl Template {
-    fn set(value_bytes: usize) -> Template {
-        let key = key(0);
-        let head = format!("*3\r\n$3\r\nSET\r\n${}\r\n", key.len());
-        let middle = format!("\r\n${value_bytes}\r\n");
-        let mut bytes = head.clone().into_bytes();
-        bytes.extend_from_slice(key.as_bytes());
-        bytes.extend_from_slice(middle.as_bytes());
-        let value_at = bytes.len();
-        bytes.resize(value_at + value_bytes, b'x');
-        bytes.extend_from_slice(b"\r\n");
-        Template { bytes, key_at: head.len(), value_at, value_bytes }
-    }
-
-    fn get() -> Template {
-        let key = key(0);
-        let head = format!("*2\r\n$3\r\nGET\r\n${}\r\n", key.len());
-        let bytes = format!("{head}{key}\r\n").into_bytes();
-        Template { bytes, key_at: head.len(), value_at: 0, value_bytes: 0 }
-    }
-
-    fn append(&self, out: &mut Vec<u8>, number: u64, values: &Values) {
-        let start = out.len();
-        out.extend_from_slice(&self.bytes);
-        let mut rest = number;
-        // The digits of "key:000000000000" from the right.
-        for digit in out[start + self.key_at + 4..start + self.key_at + 16].iter_mut().rev() {
-            *digit = b'0' + (rest % 10) as u8;
-            rest /= 10;
-        }
-        if self.value_bytes > 0 {
-            let at = start + self.value_at;
-            out[at..at + self.value_bytes].copy_from_slice(values.cut(self.value_bytes));
-        }
+        self.replies.take(&mut self.stream, commands).await
     }
 }
 
@@ -201,7 +143,7 @@ impl Replies {
     }
 }
 
-/// The first whole reply in `bytes`: its length, and whether it is an error. Only the kinds that SET and GET give.
+/// The first whole reply in `bytes`: its length, and whether it is or has an error. RESP2 only.
 fn reply(bytes: &[u8]) -> Result<Option<(usize, bool)>> {
     let Some(line) = bytes.iter().position(|&b| b == b'\n') else {
         return Ok(None);
@@ -209,17 +151,31 @@ fn reply(bytes: &[u8]) -> Result<Option<(usize, bool)>> {
     match bytes[0] {
         b'+' | b':' => Ok(Some((line + 1, false))),
         b'-' => Ok(Some((line + 1, true))),
-        b'$' => {
+        kind @ (b'$' | b'*') => {
             let digits = std::str::from_utf8(&bytes[1..line.saturating_sub(1)])?;
             let length: i64 = digits.parse()?;
             let Ok(length) = usize::try_from(length) else {
                 return Ok(Some((line + 1, true)));
             };
+            if kind == b'*' {
+                return elements(bytes, line + 1, length);
+            }
             let end = line + 1 + length + 2;
             Ok((bytes.len() >= end).then_some((end, false)))
         }
         other => bail!("unexpected reply kind {:?}", other as char),
     }
+}
+
+/// The same of so many replies from there on.
+fn elements(bytes: &[u8], mut at: usize, count: usize) -> Result<Option<(usize, bool)>> {
+    let mut has_error = false;
+    for _ in 0..count {
+        let Some((length, is_error)) = reply(&bytes[at..])? else { return Ok(None) };
+        at += length;
+        has_error |= is_error;
+    }
+    Ok(Some((at, has_error)))
 }
 
 /// Sends one command to a RESP server on a connection of its own; returns the first line of the reply.
@@ -250,6 +206,7 @@ impl Etcd {
 
     async fn call(&mut self, op: Op, keys: &[u64], values: &Values) -> Result<usize> {
         match (op, keys) {
+            (Op::Words(_), _) => bail!("etcd has no commands of Redis"),
             (Op::Set, [number]) => {
                 let outcome = self.kv.put(key(*number), values.cut(self.value_bytes), None).await;
                 Ok(usize::from(outcome.is_err()))
@@ -266,7 +223,7 @@ impl Etcd {
                         Op::Set => {
                             etcd_client::TxnOp::put(key(number), values.cut(self.value_bytes), None)
                         }
-                        Op::Get => etcd_client::TxnOp::get(key(number), None),
+                        _ => etcd_client::TxnOp::get(key(number), None),
                     })
                     .collect();
                 let outcome = self.kv.txn(etcd_client::Txn::new().and_then(operations)).await;
@@ -281,22 +238,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn templates_are_valid_requests() {
-        let values = Values::new(4);
-        let mut out = Vec::new();
-        Template::get().append(&mut out, 987, &values);
-        assert_eq!(out, b"*2\r\n$3\r\nGET\r\n$16\r\nkey:000000000987\r\n");
-        out.clear();
-        Template::set(4).append(&mut out, 12, &values);
-        assert!(out.starts_with(b"*3\r\n$3\r\nSET\r\n$16\r\nkey:000000000012\r\n$4\r\n"));
-        assert!(out.ends_with(b"\r\n"));
-        assert_eq!(
-            out.len(),
-            b"*3\r\n$3\r\nSET\r\n$16\r\nkey:000000000012\r\n$4\r\nvvvv\r\n".len()
-        );
-    }
-
-    #[test]
     fn replies_are_cut_and_judged() {
         assert_eq!(reply(b"+OK\r\n+OK\r\n").unwrap(), Some((5, false)));
         assert_eq!(reply(b"-ERR no\r\n").unwrap(), Some((9, true)));
@@ -304,6 +245,8 @@ mod tests {
         assert_eq!(reply(b"$3\r\nabc\r").unwrap(), None);
         assert_eq!(reply(b"$-1\r\n").unwrap(), Some((5, true)));
         assert_eq!(reply(b"$1").unwrap(), None);
+        assert_eq!(reply(b"*2\r\n:1\r\n-E\r\n").unwrap(), Some((12, true)));
+        assert_eq!(reply(b"*2\r\n:1\r\n").unwrap(), None);
         assert!(reply(b"%1\r\n").is_err());
     }
 }

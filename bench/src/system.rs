@@ -8,14 +8,15 @@ use serde::Serialize;
 
 use crate::Place;
 use crate::process::Server;
-use crate::session::{Op, Protocol, Session, Values};
+use crate::requests::{Op, Values};
+use crate::session::{Protocol, Session};
 
 /// How long a system may take until it serves.
 pub const START_LIMIT: Duration = Duration::from_secs(30);
 
 /// The systems that are compared.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, clap::ValueEnum)]
-#[serde(rename_all = "lowercase")]
+#[serde(rename_all = "kebab-case")]
 pub enum Kind {
     /// `eraftd dev`: three nodes, each synced per commit.
     Eraft,
@@ -23,6 +24,11 @@ pub enum Kind {
     Etcd,
     /// One Redis with `appendfsync always`.
     Redis,
+    /// The same with a replica, for which each write waits (`WAIT 1 0`).
+    RedisWait,
+    /// Another build of eraft (`--before`).
+    #[value(skip)]
+    Before,
 }
 
 impl Kind {
@@ -32,6 +38,8 @@ impl Kind {
             Kind::Eraft => "eraft",
             Kind::Etcd => "etcd",
             Kind::Redis => "redis",
+            Kind::RedisWait => "redis-wait",
+            Kind::Before => "before",
         }
     }
 }

@@ -11,9 +11,9 @@ use clap::Args;
 use super::probe;
 use crate::Place;
 use crate::eraft::{Dev, NODES, Programs};
-use crate::load::{self, Load};
+use crate::load::{self, Load, Rate};
 use crate::report::{rate, table};
-use crate::session::Op;
+use crate::requests::Op;
 use crate::system::Work;
 
 /// Options of `moves pause`.
@@ -79,7 +79,7 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
         warm_up: Duration::from_secs(2),
         time: Duration::from_secs(8),
         threads: 1,
-        rate: None,
+        rate: Rate::Highest,
     };
     let (alone, ..) = load::drive(protocol, addresses, &load, || ()).await?;
     eprintln!("{} writes/s saturate it", rate(alone.rate()));
@@ -90,9 +90,9 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
         Range { key: "{c}", buckets: "7360-7423", group: 1 },
     ];
     load.time = WINDOW;
-    load.rate = Some(alone.rate() / 2.0);
+    load.rate = Rate::AtMost(alone.rate() / 2.0);
     let half = hand_over(&dev, &load, &mut ranges, options.handoffs).await?;
-    load.rate = None;
+    load.rate = Rate::Highest;
     let full = hand_over(&dev, &load, &mut ranges, options.saturated).await?;
     print(place, &half, &full);
     Ok(percentile(&half.paused, 0.99) <= options.bar && half.errors + full.errors == 0)

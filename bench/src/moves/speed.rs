@@ -9,9 +9,9 @@ use clap::Args;
 
 use crate::Place;
 use crate::eraft::{Dev, Programs};
-use crate::load::{self, Load};
+use crate::load::{self, Load, Rate};
 use crate::report::{median, rate};
-use crate::session::Op;
+use crate::requests::Op;
 use crate::system::Work;
 
 /// Options of `moves speed`.
@@ -136,7 +136,7 @@ async fn foreground(dev: &Dev, options: &Options) -> Result<f64> {
         warm_up: Duration::from_secs(1),
         time: Duration::from_secs_f64(options.seconds),
         threads: 1,
-        rate: None,
+        rate: Rate::Highest,
     };
     let (outcome, ..) =
         load::drive(dev.system.protocol, &dev.system.addresses, &load, || ()).await?;
