@@ -2,6 +2,7 @@
 
 use super::page::{
     BEGIN, Cut, INNER, LEAF, Page, Piece, cell, cells, has_several, pieces, put_child, put_element,
+    put_number,
 };
 use super::{
     LONE_BYTES_MAX, NODE_BYTES_MAX, NODE_BYTES_MIN, Nodes, Seek, Sought, Step, Tree, Trunk, child,
@@ -18,7 +19,7 @@ enum Change<'a> {
     /// The element there gets this value.
     Over { value: &'a [u8] },
     /// Elements are taken out from there on: at most so many, of one leaf.
-    Take { most: u64, taken: &'a mut dyn FnMut(Bytes, Bytes) },
+    Take { most: u64, taken: Option<&'a mut dyn FnMut(Bytes, Bytes)> },
 }
 
 /// A tree and its nodes, to be changed.
@@ -72,8 +73,7 @@ impl Writer<'_> {
 
     /// Takes a key out; whether it was there.
     pub(in crate::kv) fn remove(&mut self, key: &[u8]) -> Result<bool, Fault> {
-        let taken = &mut |_, _| {};
-        self.work(Seek::Key(key), Change::Take { most: 1, taken })
+        self.work(Seek::Key(key), Change::Take { most: 1, taken: None })
     }
 
     /// Takes out so many elements from that place on, and hands over their keys and values.
@@ -86,7 +86,7 @@ impl Writer<'_> {
         let end = self.tree.count.saturating_sub(count.min(self.tree.count.saturating_sub(rank)));
         while self.tree.count > end {
             let (before, most) = (self.tree.count, self.tree.count - end);
-            self.work(Seek::Rank(rank), Change::Take { most, taken: &mut *taken })?;
+            self.work(Seek::Rank(rank), Change::Take { most, taken: Some(&mut *taken) })?;
             if self.tree.count >= before {
                 return Err(DamagedRow("collections").into());
             }
@@ -166,9 +166,7 @@ impl Work<'_, '_> {
                     }
                     if here.value != *value {
                         let place = here.start..here.end;
-                        let mut element = Vec::with_capacity(key.len() + value.len() + 8);
-                        put_element(key, value, &mut element);
-                        page.edit().splice(place, element);
+                        page.replace(place, |out| put_element(key, value, out));
                     }
                     return 0;
                 }
@@ -177,14 +175,7 @@ impl Work<'_, '_> {
                     Edges { first: true, .. } if at == BEGIN => Cut::First,
                     _ => Cut::Halves,
                 };
-                let page = page.edit();
-                if at == page.len() {
-                    put_element(key, value, page);
-                } else {
-                    let mut element = Vec::with_capacity(key.len() + value.len() + 8);
-                    put_element(key, value, &mut element);
-                    page.splice(at..at, element);
-                }
+                page.replace(at..at, |out| put_element(key, value, out));
                 1
             }
             Change::Over { value } => {
@@ -203,7 +194,9 @@ impl Work<'_, '_> {
                 let (mut end, mut gone) = (at, 0);
                 let look = page.look();
                 for cell in cells(&look, at).take(usize::try_from(*most).unwrap_or(usize::MAX)) {
-                    taken(look.part(cell.key), look.part(cell.value));
+                    if let Some(taken) = taken {
+                        taken(look.part(cell.key), look.part(cell.value));
+                    }
                     (end, gone) = (cell.end, gone + 1);
                 }
                 drop(look);
@@ -223,24 +216,28 @@ impl Work<'_, '_> {
         count: u64,
     ) -> Result<(), Fault> {
         let own = cell(page, start).ok_or(DamagedRow("collections"))?;
-        let (end, number, before, key) = (own.end, own.number, own.count, own.key.to_vec());
+        let (end, number, before, key) = (own.end, own.number, own.count, own.key.len());
+        let key = end - key..end;
         let mut entries = Vec::new();
         if below.len() <= BEGIN {
             self.trunk.drop(number);
         } else if below.len() > NODE_BYTES_MAX && has_several(&below) {
             let mut parts = pieces(&below, self.cut, NODE_BYTES_MAX).into_iter();
             let first = parts.next().ok_or(DamagedRow("collections"))?;
-            put_child(number, first.count, &key, &mut entries);
+            put_child(number, first.count, &page[key], &mut entries);
             self.trunk.put(number, Page::Changed(first.bytes));
             self.add(parts, &mut entries);
         } else if below.len() < NODE_BYTES_MIN && self.join(page, start, &below, count)? {
             return Ok(());
         } else {
             self.trunk.put(number, below);
-            if count == before {
-                return Ok(());
+            if count != before {
+                let numbers = [number, count, key.len() as u64];
+                page.replace(start..key.start, |out| {
+                    numbers.into_iter().for_each(|n| put_number(n, out))
+                });
             }
-            put_child(number, count, &key, &mut entries);
+            return Ok(());
         }
         page.edit().splice(start..end, entries);
         Ok(())

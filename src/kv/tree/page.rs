@@ -8,7 +8,7 @@
 //! those before them; that of the first child does not count. Elements of a list have no keys.
 
 use bytes::Bytes;
-use std::ops::Deref;
+use std::ops::{Deref, Range};
 
 /// The first byte of a leaf.
 pub(super) const LEAF: u8 = 0;
@@ -43,13 +43,28 @@ impl Page {
     /// The bytes, to be changed.
     pub(super) fn edit(&mut self) -> &mut Vec<u8> {
         if let Self::Stored(bytes) = self {
-            let mut own = Vec::with_capacity(bytes.len() + 64);
+            let mut own = Vec::with_capacity(bytes.len() + 256);
             own.extend_from_slice(bytes);
             *self = Self::Changed(own);
         }
         match self {
             Self::Changed(bytes) => bytes,
             Self::Stored(_) => unreachable!("just made its own"),
+        }
+    }
+
+    /// Puts what `write` appends in the place of these bytes.
+    pub(super) fn replace(&mut self, place: Range<usize>, write: impl FnOnce(&mut Vec<u8>)) {
+        let bytes = self.edit();
+        let end = bytes.len();
+        write(bytes);
+        let written = bytes.len() - end;
+        if written == place.len() {
+            bytes.copy_within(end.., place.start);
+            bytes.truncate(end);
+        } else {
+            bytes[place.end..].rotate_right(written);
+            bytes.drain(place);
         }
     }
 

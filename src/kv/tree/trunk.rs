@@ -45,7 +45,7 @@ impl Trunk {
 
     /// Takes a node out; it has to be put back, or is gone.
     pub(super) fn take(&mut self, nodes: &dyn Nodes, number: u64) -> Result<Page, Fault> {
-        let page = match self.changed.remove(&number) {
+        let page = match self.changed.get_mut(&number).map(Option::take) {
             Some(Some(bytes)) => Page::Changed(bytes),
             Some(None) => return Err(DamagedRow("collections").into()),
             None => Page::Stored(stored(nodes, self.id, number)?),
