@@ -12,6 +12,8 @@ pub const MEMORY_MIN: u64 = 512 * MIB;
 const MEMORY_FULL: u64 = 1536 * MIB;
 /// The row cache has it earlier: a row that is missing there costs several times as much.
 const ROW_CACHE_FULL: u64 = 896 * MIB;
+/// So has the overlay: a row that is changed again while it is there is stored once.
+const OVERLAY_FULL: u64 = 1024 * MIB;
 
 /// See the module's first lines. Bytes, where nothing else is said.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,11 +64,14 @@ impl Budgets {
             usize::try_from(part(least, full as u64)).expect("no more than the full size")
         };
         let bytes = |least: u64, full: usize| number(least * MIB, full);
-        let row_cache = grown(16 * MIB, limits::ROW_CACHE_BYTES as u64, ROW_CACHE_FULL);
+        let rows = |full: usize, full_from: u64| {
+            let bytes = grown(16 * MIB, full as u64, full_from);
+            usize::try_from(bytes).expect("no more than the full size")
+        };
         Self {
             memory,
-            overlay: bytes(16, limits::OVERLAY_BYTES_MAX),
-            row_cache: usize::try_from(row_cache).expect("no more than the full size"),
+            overlay: rows(limits::OVERLAY_BYTES_MAX, OVERLAY_FULL),
+            row_cache: rows(limits::ROW_CACHE_BYTES, ROW_CACHE_FULL),
             block_cache: part(16 * MIB, limits::BLOCK_CACHE_BYTES),
             memtable: part(12 * MIB, limits::MEMTABLE_BYTES),
             table: part(8 * MIB, limits::TABLE_BYTES),

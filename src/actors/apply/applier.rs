@@ -26,6 +26,8 @@ use std::sync::Arc;
 /// Rows wait this long for others, milliseconds, before they are written to the store: they are in the
 /// log already, and rows written again meanwhile are written once.
 const FREEZE_MILLIS: u64 = 500;
+/// The same while many are written again and again.
+const FREEZE_HOT_MILLIS: u64 = 3_000;
 /// Answers kept back until the sink gets them all together.
 const ANSWERS_MAX: usize = 512;
 
@@ -157,7 +159,7 @@ impl<S: ApplySink> Applier<S> {
         let due = self.overlay.has_active() || !self.after_freeze.is_empty();
         // Without room, the state thread's next word is what is waited for.
         let freeze = (due && self.overlay.has_room())
-            .then(|| FREEZE_MILLIS.saturating_sub(now.since(self.frozen_at)).max(1));
+            .then(|| self.freeze_millis().saturating_sub(now.since(self.frozen_at)).max(1));
         let looks = self.groups.values().filter_map(|hosted| hosted.waiting.next_look());
         let look = looks.min().map(|at| at.0.saturating_sub(now.0).max(1));
         [freeze, look].into_iter().flatten().min()

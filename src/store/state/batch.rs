@@ -1,23 +1,24 @@
 //! A batch: rows that become durable together, with the applied index of each group they belong to.
 //!
 //! It stands apart because the overlay fills it, the state thread carries it and the store writes it.
+//! Keys and small values lie one behind the other in a single buffer, and are sorted by who reads them
+//! first: mostly the state thread, for which nobody waits.
+//!
 //! Its keys always fit the store: never empty, never longer than [`ROW_KEY_BYTES_MAX`]. (A key outside
 //! that range would panic inside fjall.)
 
-use super::key::RowKey;
+use super::key::head_of;
 use crate::ids::{GroupId, Index};
-use crate::rows::prefix_end;
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 /// The longest row key, bytes: what fjall's journal can express.
-pub(super) const ROW_KEY_BYTES_MAX: usize = 65_535;
-/// What a row is charged with besides its key and value, bytes: its place in the map.
+const ROW_KEY_BYTES_MAX: usize = u16::MAX as usize;
+/// What a row is charged with besides its key and value, bytes: its place in a table.
 pub const ROW_OVERHEAD_BYTES: usize = 96;
-
-/// Rows in key order; `None` removes the row.
-pub(super) type RowMap = BTreeMap<RowKey, Option<Bytes>>;
+/// Values of up to so many bytes are copied, larger ones shared. The nodes of collections are below it.
+const COPIED_BYTES_MAX: usize = 4608;
 
 /// Which of a node's overlays: each apply thread has one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -38,15 +39,72 @@ pub struct FrozenBatch {
     pub batch: Arc<Batch>,
 }
 
+/// What is said of a row.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Value<'a> {
+    Removed,
+    Small(&'a [u8]),
+    Large(&'a Bytes),
+}
+
+impl<'a> Value<'a> {
+    pub(super) fn of(value: Option<&'a Bytes>) -> Self {
+        match value {
+            None => Self::Removed,
+            Some(value) if value.len() <= COPIED_BYTES_MAX => Self::Small(value),
+            Some(value) => Self::Large(value),
+        }
+    }
+
+    pub(super) fn bytes(self) -> Option<&'a [u8]> {
+        match self {
+            Self::Removed => None,
+            Self::Small(value) => Some(value),
+            Self::Large(value) => Some(value),
+        }
+    }
+
+    pub(super) fn kept(self) -> Option<Bytes> {
+        match self {
+            Self::Removed => None,
+            Self::Small(value) => Some(Bytes::copy_from_slice(value)),
+            Self::Large(value) => Some(value.clone()),
+        }
+    }
+}
+
 /// Rows to be written as one, and up to where each group has been applied with them.
 ///
 /// The applied indices are bookkeeping, so that a later `persist` can say what it covered; the rows
 /// that *hold* the applied indices are rows like any other.
 #[derive(Clone, Debug, Default)]
 pub struct Batch {
-    rows: RowMap,
+    buffer: Vec<u8>,
+    large: Vec<Bytes>,
+    /// As they came.
+    rows: Vec<Row>,
+    /// The last word on each key, in the order of the keys.
+    sorted: OnceLock<Vec<Row>>,
     applied: BTreeMap<GroupId, Index>,
     bytes: usize,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Row {
+    /// Where in the buffer its key begins.
+    at: usize,
+    key_bytes: u16,
+    value: Place,
+}
+
+/// Where a value is.
+#[derive(Clone, Copy, Debug)]
+enum Place {
+    Nowhere,
+    /// So many bytes behind the key.
+    Behind(u32),
+    /// This one of the large.
+    Large(u32),
 }
 
 impl Batch {
@@ -56,12 +114,17 @@ impl Batch {
         Self::default()
     }
 
+    /// One that has room for so many rows, and bytes of keys and small values.
+    pub(super) fn with_capacity(rows: usize, bytes: usize) -> Self {
+        Self { rows: Vec::with_capacity(rows), buffer: Vec::with_capacity(bytes), ..Self::new() }
+    }
+
     /// Writes a row. The last word on a key counts.
     ///
     /// # Panics
     /// When the key is empty or longer than 65,535 bytes, which `limits` rules out.
     pub fn put(&mut self, key: Vec<u8>, value: Bytes) {
-        self.set(key, Some(value));
+        self.push(&key, Value::of(Some(&value)));
     }
 
     /// Removes a row.
@@ -69,17 +132,12 @@ impl Batch {
     /// # Panics
     /// As for [`Batch::put`].
     pub fn delete(&mut self, key: Vec<u8>) {
-        self.set(key, None);
+        self.push(&key, Value::Removed);
     }
 
     /// Notes that with this batch `group` is applied up to `index`.
     pub fn set_applied(&mut self, group: GroupId, index: Index) {
         self.applied.insert(group, index);
-    }
-
-    /// The rows in key order; `None` removes the row.
-    pub fn rows(&self) -> impl Iterator<Item = (&[u8], Option<&Bytes>)> {
-        self.rows.iter().map(|(key, value)| (key.bytes(), value.as_ref()))
     }
 
     /// Up to where each group is applied with this batch.
@@ -94,7 +152,7 @@ impl Batch {
         self.bytes
     }
 
-    /// How many rows it changes.
+    /// How many rows were put or removed.
     #[must_use]
     pub fn len(&self) -> usize {
         self.rows.len()
@@ -106,62 +164,88 @@ impl Batch {
         self.rows.is_empty() && self.applied.is_empty()
     }
 
-    /// What this batch says about `key`: nothing, "removed" or a value.
-    pub(super) fn get(&self, key: &[u8]) -> Option<&Option<Bytes>> {
-        self.rows.get(&RowKey::from(key))
-    }
-
-    pub(super) fn map(&self) -> &RowMap {
-        &self.rows
-    }
-
-    /// Sets a row and returns what the batch said about the key before.
-    pub(super) fn set(&mut self, key: Vec<u8>, value: Option<Bytes>) -> Option<Option<Bytes>> {
-        assert!(
-            !key.is_empty() && key.len() <= ROW_KEY_BYTES_MAX,
-            "a row key of {} bytes is outside of what the store can hold",
-            key.len()
-        );
-        let key_bytes = key.len() + ROW_OVERHEAD_BYTES;
-        self.bytes += value_bytes(value.as_ref());
-        let before = self.rows.insert(RowKey::from(key), value);
-        match &before {
-            Some(value) => self.bytes -= value_bytes(value.as_ref()),
-            None => self.bytes += key_bytes,
-        }
-        before
-    }
-
-    /// Forgets what was said about keys with this prefix, and about `group`.
-    pub(super) fn discard(&mut self, prefix: &[u8], group: GroupId) {
-        self.applied.remove(&group);
-        let gone = self
-            .rows
-            .extract_if(RowKey::from(prefix)..RowKey::from(prefix_end(prefix)), |_, _| true);
-        for (key, value) in gone {
-            self.bytes -= key.bytes().len() + ROW_OVERHEAD_BYTES + value_bytes(value.as_ref());
-        }
-    }
-
-    /// Takes back what was said about `key`: `before` is what [`Batch::set`] returned.
-    pub(super) fn unset(&mut self, key: Vec<u8>, before: Option<Option<Bytes>>) {
-        match before {
-            Some(value) => {
-                self.set(key, value);
+    pub(super) fn push(&mut self, key: &[u8], value: Value<'_>) {
+        let (at, key_bytes) = (self.buffer.len(), checked_length(key));
+        self.bytes += key.len() + value.bytes().map_or(0, <[u8]>::len) + ROW_OVERHEAD_BYTES;
+        self.buffer.extend_from_slice(key);
+        let value = match value {
+            Value::Removed => Place::Nowhere,
+            Value::Small(value) => {
+                self.buffer.extend_from_slice(value);
+                Place::Behind(value.len() as u32)
             }
-            None => {
-                let key = RowKey::from(key);
-                if let Some(value) = self.rows.remove(&key) {
-                    self.bytes -=
-                        key.bytes().len() + ROW_OVERHEAD_BYTES + value_bytes(value.as_ref());
-                }
+            Value::Large(value) => {
+                self.large.push(value.clone());
+                Place::Large(self.large.len() as u32 - 1)
             }
+        };
+        self.rows.push(Row { at, key_bytes, value });
+        self.sorted.take();
+    }
+
+    /// Forgets its rows, and keeps room for so many bytes of the next ones.
+    pub(super) fn clear(&mut self, bytes: usize) {
+        self.buffer.clear();
+        self.buffer.shrink_to(bytes);
+        self.rows.clear();
+        self.rows.shrink_to(bytes / ROW_OVERHEAD_BYTES);
+        (self.large, self.sorted, self.bytes) = Default::default();
+    }
+
+    /// All that was said, the last word first.
+    pub(super) fn newest_first(&self) -> impl Iterator<Item = (&[u8], Value<'_>)> {
+        self.rows.iter().rev().map(|row| (self.key(row), self.value(row)))
+    }
+
+    /// The rows from this key on, in key order.
+    pub(super) fn from<'a>(
+        &'a self,
+        key: &[u8],
+    ) -> impl Iterator<Item = (&'a [u8], Value<'a>)> + use<'a> {
+        let sorted = self.sorted.get_or_init(|| self.sort());
+        let first = sorted.partition_point(|row| self.key(row) < key);
+        sorted[first..].iter().map(|row| (self.key(row), self.value(row)))
+    }
+
+    /// What this batch says about `key`, if anything.
+    pub(super) fn get(&self, key: &[u8]) -> Option<Value<'_>> {
+        self.from(key).next().filter(|(found, _)| *found == key).map(|(_, value)| value)
+    }
+
+    fn sort(&self) -> Vec<Row> {
+        let mut rows: Vec<_> = self.rows.iter().map(|row| (head_of(self.key(row)), row)).collect();
+        // Of equal keys the newest comes first, and stays.
+        rows.sort_unstable_by(|(head, row), (other_head, other)| {
+            let by_key = || self.key(row).cmp(self.key(other)).then(other.at.cmp(&row.at));
+            head.cmp(other_head).then_with(by_key)
+        });
+        rows.dedup_by(|one, other| one.0 == other.0 && self.key(one.1) == self.key(other.1));
+        rows.iter().map(|(_, row)| **row).collect()
+    }
+
+    fn key(&self, row: &Row) -> &[u8] {
+        &self.buffer[row.at..][..usize::from(row.key_bytes)]
+    }
+
+    fn value(&self, row: &Row) -> Value<'_> {
+        let behind = row.at + usize::from(row.key_bytes);
+        match row.value {
+            Place::Nowhere => Value::Removed,
+            Place::Behind(bytes) => Value::Small(&self.buffer[behind..][..bytes as usize]),
+            Place::Large(number) => Value::Large(&self.large[number as usize]),
         }
     }
 }
 
-fn value_bytes(value: Option<&Bytes>) -> usize {
-    value.map_or(0, Bytes::len)
+/// Whether the store can hold it.
+pub(super) fn is_key(key: &[u8]) -> bool {
+    (1..=ROW_KEY_BYTES_MAX).contains(&key.len())
+}
+
+/// The length of a key, which the store must be able to hold.
+pub(super) fn checked_length(key: &[u8]) -> u16 {
+    assert!(is_key(key), "a row key of {} bytes is outside of what the store can hold", key.len());
+    key.len() as u16
 }
 
 #[cfg(test)]
@@ -169,16 +253,16 @@ mod tests {
     use super::*;
 
     #[test]
-    fn bytes_follow_every_change() {
+    fn the_last_word_on_a_key_counts_also_after_a_look() {
         let mut batch = Batch::new();
-        batch.put(b"key".to_vec(), Bytes::from_static(b"value"));
-        assert_eq!(batch.bytes(), ROW_OVERHEAD_BYTES + 8);
-        let before = batch.set(b"key".to_vec(), None);
-        assert_eq!(batch.bytes(), ROW_OVERHEAD_BYTES + 3);
-        batch.unset(b"key".to_vec(), before);
-        assert_eq!(batch.bytes(), ROW_OVERHEAD_BYTES + 8);
-        batch.unset(b"key".to_vec(), None);
-        assert_eq!((batch.bytes(), batch.len()), (0, 0));
+        let large = Bytes::from(vec![7; COPIED_BYTES_MAX + 1]);
+        for value in [Some(Bytes::from_static(b"value")), None, Some(large), Some(Bytes::new())] {
+            batch.push(b"key", Value::of(value.as_ref()));
+            batch.delete(b"other".to_vec());
+            assert_eq!(batch.get(b"key").map(Value::kept), Some(value));
+            assert_eq!(batch.from(b"").count(), 2);
+        }
+        assert!(batch.get(b"ke").is_none());
     }
 
     #[test]

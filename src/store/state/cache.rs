@@ -1,213 +1,196 @@
-//! The row cache: what was read or written lately, whichever layer it now lies in.
+//! The row cache: what was read or written lately, each row once, in a buffer of its own that is written
+//! over in place.
 //!
-//! A point look-up in an LSM tree costs microseconds even when all of it is in memory; here it is one
-//! hash. Two generations: rows go into the young one, and when that is full it becomes the old one and
-//! the former old one is dropped whole. A row found in the old one moves up. So what is used stays, and
-//! nothing is ever searched for a victim. Must hold: what it says of a key is the newest there is.
+//! What a command costs is mostly waiting for memory that the processor has not seen for a while. A row
+//! here is three such waits (index, row, buffer), and to write it again takes and frees nothing.
 //!
-//! It is in parts, by the hash of the key, so that no call takes long: one table for all rows takes tens of
-//! milliseconds to grow, and that for all replicas of a group at once.
+//! Must hold: what it says of a key is the newest there is, and a row stays until the store has it. Others
+//! go when a hand that circles over all finds them unused since it last came by (CLOCK).
 
+use super::batch::{BatchNumber, ROW_OVERHEAD_BYTES, Value, checked_length};
 use bytes::Bytes;
 use foldhash::fast::RandomState;
-use std::collections::HashMap;
+use hashbrown::HashTable;
 use std::hash::BuildHasher;
 
-/// What a cached row costs besides its key and value, about, bytes.
-const ROW_BYTES: usize = 96;
-/// Parts of a large cache; a power of two.
-const PARTS_MAX: usize = 32;
-/// A cache has no parts smaller than this, bytes.
-const PART_BYTES_MIN: usize = 1024 * 1024;
-/// Of a key's hash the bits from here on name its part: its table uses the lowest and the highest.
-const PART_SHIFT: u32 = 32;
+/// Where a row is, for as long as it stays.
+pub(super) type RowId = u32;
 
 /// See the module.
+#[derive(Default)]
 pub(super) struct RowCache {
-    parts: Vec<Part>,
+    /// With half of each hash, so that it grows without a look at any row.
+    index: HashTable<(RowId, u32)>,
     hasher: RandomState,
-    bytes_max: usize,
+    rows: Vec<Row>,
+    free: Vec<RowId>,
+    hand: usize,
+    bytes: usize,
 }
 
-type Rows = HashMap<Box<[u8]>, Option<Bytes>, RandomState>;
+/// A key, and its value or that it has none.
+#[derive(Default)]
+pub(super) struct Row {
+    /// The key, and behind it a small value. Empty: there is no row here.
+    buffer: Vec<u8>,
+    large: Option<Box<Bytes>>,
+    /// The one that brings its last change to the store.
+    pub(super) batch: BatchNumber,
+    hash: u32,
+    key_bytes: u16,
+    is_removed: bool,
+    is_used: bool,
+}
 
-/// What is known of the keys of one part.
-struct Part {
-    young: Rows,
-    old: Rows,
-    young_bytes: usize,
-    /// Bytes at which the young generation grows old: half of what the part may hold.
-    half_bytes: usize,
+impl Row {
+    pub(super) fn key(&self) -> &[u8] {
+        &self.buffer[..usize::from(self.key_bytes)]
+    }
+
+    pub(super) fn value(&self) -> Value<'_> {
+        match &self.large {
+            Some(value) => Value::Large(value),
+            None if self.is_removed => Value::Removed,
+            None => Value::Small(&self.buffer[usize::from(self.key_bytes)..]),
+        }
+    }
+
+    /// Bytes of its key and a small value.
+    pub(super) fn small_bytes(&self) -> usize {
+        self.buffer.len()
+    }
+
+    /// The memory that it takes, about.
+    pub(super) fn bytes(&self) -> usize {
+        let large = self.large.as_ref().map_or(0, |value| value.len());
+        self.buffer.capacity() + large + ROW_OVERHEAD_BYTES
+    }
+
+    fn write(&mut self, key: &[u8], value: Value<'_>) {
+        let small = if let Value::Small(small) = value { small } else { &[] };
+        let (needed, room) = (key.len() + small.len(), self.buffer.capacity());
+        if (room / 2..=room).contains(&needed) {
+            self.buffer.truncate(key.len());
+        } else {
+            // What grows by a little, as a node does, will do so again.
+            let more = if (room..room + room / 8).contains(&needed) { needed / 8 } else { 0 };
+            self.buffer = Vec::with_capacity(needed + more);
+            self.buffer.extend_from_slice(key);
+        }
+        self.buffer.extend_from_slice(small);
+        self.is_removed = matches!(value, Value::Removed);
+        self.large =
+            if let Value::Large(large) = value { Some(large.clone().into()) } else { None };
+    }
 }
 
 impl RowCache {
-    /// A cache of at most about so many bytes.
-    pub(super) fn new(bytes_max: usize) -> Self {
-        let parts = (bytes_max / PART_BYTES_MIN).clamp(1, PARTS_MAX).next_power_of_two();
-        let hasher = RandomState::default();
-        let part = |_| Part::new(bytes_max / parts, hasher.clone());
-        Self { parts: (0..parts).map(part).collect(), hasher, bytes_max }
+    /// The row of a key, which counts as used from now on.
+    pub(super) fn find(&mut self, key: &[u8]) -> Option<RowId> {
+        let hash = self.hash(key);
+        let is_it = |&(id, other): &(RowId, u32)| other == hash && self.row(id).key() == key;
+        let (id, _) = *self.index.find(spread(hash), is_it)?;
+        self.rows[id as usize].is_used = true;
+        Some(id)
     }
 
-    /// What is known of a key: nothing, "no such row" or its value.
-    pub(super) fn get(&mut self, key: &[u8]) -> Option<Option<Bytes>> {
-        self.part(key).get(key)
+    pub(super) fn row(&self, id: RowId) -> &Row {
+        &self.rows[id as usize]
     }
 
-    /// The newest there is to say of a key.
-    pub(super) fn put(&mut self, key: &[u8], value: Option<Bytes>) {
-        self.part(key).put(key, value);
+    /// Adds a key that has no row.
+    pub(super) fn add(&mut self, key: &[u8], value: Value<'_>, batch: BatchNumber) -> RowId {
+        let (hash, key_bytes) = (self.hash(key), checked_length(key));
+        let mut row = Row { batch, hash, key_bytes, ..Row::default() };
+        row.write(key, value);
+        self.bytes += row.bytes();
+        let id = self.free.pop().unwrap_or_else(|| {
+            self.rows.push(Row::default());
+            (self.rows.len() - 1) as RowId
+        });
+        self.rows[id as usize] = row;
+        self.index.insert_unique(spread(hash), (id, hash), |(_, hash)| spread(*hash));
+        id
     }
 
-    /// Nothing certain is known of a key any more.
-    pub(super) fn forget(&mut self, key: &[u8]) {
-        self.part(key).forget(key);
+    /// Gives the row of this key another value.
+    pub(super) fn write(&mut self, id: RowId, key: &[u8], value: Value<'_>, batch: BatchNumber) {
+        let row = &mut self.rows[id as usize];
+        self.bytes -= row.bytes();
+        row.write(key, value);
+        row.batch = batch;
+        self.bytes += row.bytes();
     }
 
-    /// Nothing certain is known of anything any more.
-    pub(super) fn clear(&mut self) {
-        *self = Self::new(self.bytes_max);
+    /// Nothing certain is known of its key any more.
+    pub(super) fn forget(&mut self, id: RowId) {
+        let row = std::mem::take(&mut self.rows[id as usize]);
+        let entry = self.index.find_entry(spread(row.hash), |(other, _)| *other == id);
+        entry.expect("each row is in the index").remove();
+        self.bytes -= row.bytes();
+        self.free.push(id);
     }
 
-    /// It may hold so many bytes from now on. What is too much goes as rows come.
-    pub(super) fn resize(&mut self, bytes_max: usize) {
-        self.bytes_max = bytes_max;
-        let half_bytes = bytes_max / self.parts.len() / 2;
-        self.parts.iter_mut().for_each(|part| part.half_bytes = half_bytes);
+    /// Lets rows go until there are so many bytes, or none is left of the batches up to `written`.
+    pub(super) fn shrink(&mut self, bytes_max: usize, written: BatchNumber) {
+        // After one round none counts as used.
+        for _ in 0..2 * self.rows.len() {
+            if self.bytes <= bytes_max {
+                return;
+            }
+            self.hand = if self.hand + 1 < self.rows.len() { self.hand + 1 } else { 0 };
+            let row = &mut self.rows[self.hand];
+            let is_used = std::mem::take(&mut row.is_used);
+            if !is_used && row.batch <= written && !row.buffer.is_empty() {
+                self.forget(self.hand as RowId);
+            }
+        }
     }
 
-    fn part(&mut self, key: &[u8]) -> &mut Part {
-        let hash = self.hasher.hash_one(key) >> PART_SHIFT;
-        let at = usize::try_from(hash).unwrap_or_default() & (self.parts.len() - 1);
-        &mut self.parts[at]
+    fn hash(&self, key: &[u8]) -> u32 {
+        self.hasher.hash_one(key) as u32
     }
 }
 
-impl Part {
-    fn new(bytes_max: usize, hasher: RandomState) -> Self {
-        Self {
-            young: Rows::with_hasher(hasher.clone()),
-            old: Rows::with_hasher(hasher),
-            young_bytes: 0,
-            half_bytes: bytes_max / 2,
-        }
-    }
-
-    fn get(&mut self, key: &[u8]) -> Option<Option<Bytes>> {
-        if let Some(value) = self.young.get(key) {
-            return Some(value.clone());
-        }
-        let (key, value) = self.old.remove_entry(key)?;
-        self.insert(key, value.clone());
-        Some(value)
-    }
-
-    fn put(&mut self, key: &[u8], value: Option<Bytes>) {
-        if row_bytes(key, &value) > self.half_bytes / 8 {
-            // It would push out too many others.
-            return self.forget(key);
-        }
-        if let Some(known) = self.young.get_mut(key) {
-            self.young_bytes = (self.young_bytes + length(&value)).saturating_sub(length(known));
-            *known = value;
-            return;
-        }
-        self.old.remove(key);
-        self.insert(key.into(), value);
-    }
-
-    fn forget(&mut self, key: &[u8]) {
-        self.old.remove(key);
-        if let Some((key, value)) = self.young.remove_entry(key) {
-            self.young_bytes = self.young_bytes.saturating_sub(row_bytes(&key, &value));
-        }
-    }
-
-    fn insert(&mut self, key: Box<[u8]>, value: Option<Bytes>) {
-        self.young_bytes += row_bytes(&key, &value);
-        self.young.insert(key, value);
-        if self.young_bytes > self.half_bytes {
-            // It will grow about as large again.
-            let hasher = self.young.hasher().clone();
-            let next = Rows::with_capacity_and_hasher(self.young.len(), hasher);
-            self.old = std::mem::replace(&mut self.young, next);
-            self.young_bytes = 0;
-        }
-    }
-}
-
-fn row_bytes(key: &[u8], value: &Option<Bytes>) -> usize {
-    key.len() + length(value) + ROW_BYTES
-}
-
-fn length(value: &Option<Bytes>) -> usize {
-    value.as_ref().map_or(0, Bytes::len)
+/// The table takes a place from the lowest bits of a hash and a tag from the highest.
+fn spread(hash: u32) -> u64 {
+    u64::from(hash) << 32 | u64::from(hash)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn value(byte: u8) -> Option<Bytes> {
-        Some(Bytes::from(vec![byte; 100]))
+    const WRITTEN: BatchNumber = BatchNumber(1);
+
+    #[test]
+    fn a_row_takes_values_of_any_size_and_about_their_memory() {
+        let mut cache = RowCache::default();
+        let id = cache.add(b"key", Value::Removed, WRITTEN);
+        for length in [Some(100), Some(101), Some(60), Some(9_000), Some(0), Some(4_000), None] {
+            let value = length.map(|length| Bytes::from(vec![length as u8; length]));
+            cache.write(id, b"key", Value::of(value.as_ref()), WRITTEN);
+            assert_eq!((cache.find(b"key"), cache.row(id).value().kept()), (Some(id), value));
+            let needed = 3 + length.unwrap_or(0);
+            assert!((needed..=2 * needed).contains(&(cache.bytes - ROW_OVERHEAD_BYTES)));
+        }
+        cache.forget(id);
+        assert_eq!((cache.find(b"key"), cache.bytes), (None, 0));
     }
 
     #[test]
-    fn it_says_the_newest_or_nothing() {
-        let mut cache = RowCache::new(100_000);
-        assert_eq!(cache.get(b"a"), None);
-        cache.put(b"a", value(1));
-        cache.put(b"b", None);
-        assert_eq!((cache.get(b"a"), cache.get(b"b")), (Some(value(1)), Some(None)));
-        cache.put(b"a", value(2));
-        assert_eq!(cache.get(b"a"), Some(value(2)));
-        cache.forget(b"a");
-        assert_eq!(cache.get(b"a"), None);
-    }
-
-    #[test]
-    fn what_is_used_stays_and_the_rest_goes() {
-        let mut cache = RowCache::new(20_000);
-        cache.put(b"hot", value(7));
+    fn what_is_used_or_not_written_stays_and_the_rest_goes() {
+        let (mut cache, value) = (RowCache::default(), Value::Small(&[1; 100]));
+        cache.add(b"hot", value, WRITTEN);
+        cache.add(b"on its way", value, BatchNumber(2));
         for n in 0..10_000u32 {
-            cache.put(&n.to_be_bytes(), value(1));
-            assert_eq!(cache.get(b"hot"), Some(value(7)), "after {n} others");
+            cache.add(&n.to_be_bytes(), value, WRITTEN);
+            cache.shrink(20_000, WRITTEN);
+            assert!(cache.find(b"hot").is_some(), "after {n} others");
         }
-        assert_eq!(cache.get(&0u32.to_be_bytes()), None);
-        let [part] = &cache.parts[..] else { panic!("one part is enough for this") };
-        let rows = part.young.len() + part.old.len();
-        assert!(rows < 20_000 / 200 + 2, "{rows} rows are more than fit");
-    }
-
-    #[test]
-    fn a_row_too_large_to_keep_leaves_no_old_word_behind() {
-        let mut cache = RowCache::new(20_000);
-        cache.put(b"a", value(1));
-        cache.put(b"a", Some(Bytes::from(vec![2; 9_000])));
-        let found = cache.get(b"a");
-        assert!(found.is_none() || found == Some(Some(Bytes::from(vec![2; 9_000]))));
-
-        let mut cache = RowCache::new(PARTS_MAX * PART_BYTES_MIN);
-        cache.put(b"a", value(1));
-        cache.put(b"a", Some(Bytes::from(vec![2; 256 * 1024 + 1])));
-        assert_eq!(cache.get(b"a"), None);
-    }
-
-    #[test]
-    fn a_large_one_has_parts_that_share_its_bytes() {
-        let mut cache = RowCache::new(16 * PART_BYTES_MIN);
-        assert_eq!(cache.parts.len(), 16);
-        for n in 0..200_000u32 {
-            cache.put(&n.to_be_bytes(), value(1));
-        }
-        let rows = |part: &Part| part.young.len() + part.old.len();
-        let most = 16 * PART_BYTES_MIN / (ROW_BYTES + 104);
-        let all: usize = cache.parts.iter().map(rows).sum();
-        assert!((most / 2..=most + 16).contains(&all), "{all} rows of {most}");
-        let fewest = cache.parts.iter().map(rows).min().unwrap_or_default();
-        assert!(fewest > most / 16 / 3, "keys are spread: {fewest} rows in one part");
-        cache.clear();
-        assert_eq!(cache.get(&199_999u32.to_be_bytes()), None);
-        assert_eq!(cache.parts.len(), 16);
+        assert_eq!(cache.find(&0u32.to_be_bytes()), None);
+        assert!(cache.rows.len() < 20_000 / 200 + 2, "{} are more than fit", cache.rows.len());
+        cache.shrink(0, WRITTEN);
+        assert!(cache.find(b"hot").is_none() && cache.find(b"on its way").is_some());
     }
 }

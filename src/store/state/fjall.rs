@@ -13,7 +13,7 @@ use super::batch::Batch;
 use super::compact::{Compactor, idle_strategy};
 use super::filter::{Brake, FilterFactory};
 use super::journal::{self, JournalCut};
-use super::layers::Layers;
+use super::layers::merged;
 use super::packed::{pack, unpack};
 use super::store::{Forgotten, OpenError, StateError, StateStats, StateStore, StateView};
 use super::tables::{Bound, Tables};
@@ -167,12 +167,12 @@ impl FjallStore {
         self.database.persist(PersistMode::Buffer).map_err(|error| fatal(&error))
     }
 
-    /// Waits until flushing and compaction have caught up far enough for another batch.
-    fn wait_for_room(&self) -> Result<(), StateError> {
+    /// Waits until flushing and compaction have caught up far enough for a batch of so many bytes.
+    fn wait_for_room(&self, bytes: usize) -> Result<(), StateError> {
         loop {
             self.check_health()?;
             self.maintain()?;
-            if !self.has_disk_room()? {
+            if !self.has_disk_room(bytes)? {
                 std::thread::sleep(DISK_POLL);
                 continue;
             }
@@ -189,9 +189,10 @@ impl FjallStore {
     }
 
     /// Whether the disk has room for another batch, and for the table that it will be in.
-    fn has_disk_room(&self) -> Result<bool, StateError> {
+    fn has_disk_room(&self, bytes: usize) -> Result<bool, StateError> {
         let overgrown = self.memtable_bytes.load(Ordering::Relaxed) >= 2 * self.memtable_bytes_max;
-        let is_full = free_bytes(&self.dir) < FREE_BYTES_MIN || overgrown && !self.can_flush();
+        let needed = FREE_BYTES_MIN.max(bytes as u64);
+        let is_full = free_bytes(&self.dir) < needed || overgrown && !self.can_flush();
         self.say_full(is_full);
         if is_full && self.is_closing.load(Ordering::Acquire) {
             // The log has it.
@@ -270,17 +271,18 @@ impl StateStore for FjallStore {
     }
 
     fn write(&self, batches: &[Arc<Batch>]) -> Result<(), StateError> {
-        self.wait_for_room()?;
+        self.wait_for_room(batches.iter().map(|batch| batch.bytes()).sum())?;
         let mut out = self.batch(batches.iter().map(|batch| batch.len()).sum());
         let packs = self.packs.load(Ordering::Relaxed);
         let mut bytes = 0;
-        for (key, value) in Layers::all(batches.iter().rev().map(AsRef::as_ref)) {
+        for (key, value) in merged(batches.iter().rev().map(AsRef::as_ref), &[]) {
+            let value = value.bytes();
             match value {
                 Some(value) if packs => out.insert(&self.rows, key, pack(key, value).as_ref()),
-                Some(value) => out.insert(&self.rows, key, value.as_ref()),
+                Some(value) => out.insert(&self.rows, key, value),
                 None => out.remove(&self.rows, key),
             }
-            bytes += key.len() + value.map_or(0, Bytes::len) + super::ROW_OVERHEAD_BYTES;
+            bytes += key.len() + value.map_or(0, <[u8]>::len) + super::ROW_OVERHEAD_BYTES;
         }
         self.commit(out, bytes as u64)
     }

@@ -1,10 +1,10 @@
-//! A row's key in a batch: its first bytes stand in the map itself.
+//! A row's key where keys are sorted: its first bytes stand beside it.
 //!
 //! The keys of a group begin alike and lie all over the memory, so that each comparison would cost a miss
-//! of the processor's cache. The first 24 bytes of a data row's key reach past group, bucket, epoch and
-//! hash, and nearly always decide. Must hold: the order is that of the bytes.
+//! of the processor's cache. The first 32 bytes of a key reach past group, bucket, epoch and hash or
+//! node, and nearly always decide. Must hold: the order is that of the bytes.
 
-const WORDS: usize = 3;
+const WORDS: usize = 4;
 const WORD_BYTES: usize = size_of::<u64>();
 
 /// See the module. The order of the fields matters: the head is compared first.
@@ -23,7 +23,8 @@ impl RowKey {
     }
 }
 
-fn head_of(bytes: &[u8]) -> [u64; WORDS] {
+/// See [`RowKey::head`].
+pub(super) fn head_of(bytes: &[u8]) -> [u64; WORDS] {
     let mut padded = [0; WORDS * WORD_BYTES];
     let length = bytes.len().min(padded.len());
     padded[..length].copy_from_slice(&bytes[..length]);

@@ -3,7 +3,7 @@
 //! ```text
 //! apply threads                         state thread                    the store
 //! Overlay (rows applied, not written) ─► StateHandle ─► two lanes ─────► StateStore
-//!   active ► frozen batches ► store        ordinary, bulk                 FjallStore, or ModelStore
+//!   row cache ► frozen batches             ordinary, bulk                 FjallStore, or ModelStore
 //!        ▲                                   │                            in the simulator
 //!        └──── StateEvents::written ◄────────┘
 //! ```
@@ -17,6 +17,7 @@
 
 mod batch;
 mod cache;
+mod changed;
 mod chunk;
 mod compact;
 #[cfg(test)]

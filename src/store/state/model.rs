@@ -5,7 +5,7 @@
 //! No time, no randomness, no order of a hash map: the same calls give the same answers.
 
 use super::batch::Batch;
-use super::layers::Layers;
+use super::layers::merged;
 use super::store::{Forgotten, StateError, StateStats, StateStore, StateView};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -89,9 +89,9 @@ impl ModelStore {
 }
 
 fn apply(rows: &mut Rows, batches: &[Arc<Batch>]) {
-    for (key, value) in Layers::all(batches.iter().rev().map(AsRef::as_ref)) {
-        match value {
-            Some(value) => rows.insert(key.to_vec(), value.clone()),
+    for (key, value) in merged(batches.iter().rev().map(AsRef::as_ref), &[]) {
+        match value.kept() {
+            Some(value) => rows.insert(key.to_vec(), value),
             None => rows.remove(key),
         };
     }

@@ -1,19 +1,21 @@
 //! The overlay: what has been applied and is not in the store yet, with the store behind it.
 //!
 //! An apply thread owns it and sees through it what all applied entries have written, however far
-//! behind the state thread is. Layers, newest first; the first that knows a key is right:
+//! behind the state thread is. A row is changed in the row cache, however often; a freeze copies what
+//! was changed into a batch:
 //!
 //! ```text
-//! active batch (being written to) ► frozen batches (on their way to the store) ► store
+//! row cache, with the active rows ──freeze──► frozen batches (on their way) ──written──► store
 //! ```
 //!
-//! A frozen batch stays until the store has it, so a row is never invisible in between. How much may
+//! A row stays in the cache until the store has it, so it is never invisible in between. How much may
 //! stay is limited. So the apply thread's turn is: apply; freeze and submit if [`Overlay::can_freeze`];
 //! and while [`Overlay::must_wait`], wait for `written` and do nothing else.
 
-use super::batch::{Batch, BatchNumber, FrozenBatch, OverlayId};
-use super::cache::RowCache;
-use super::layers::Layers;
+use super::batch::{Batch, BatchNumber, FrozenBatch, OverlayId, Value, is_key};
+use super::cache::{RowCache, RowId};
+use super::changed::Changed;
+use super::layers::merged;
 use super::room::{OverlayRoom, Share};
 use super::store::{StateError, StateStore};
 use crate::ids::{GroupId, Index};
@@ -21,33 +23,47 @@ use crate::limits;
 use crate::rows::Rows;
 use bytes::Bytes;
 use std::cell::RefCell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 
-/// Frozen batches on their way at any time. Each is one more map to look into at every read (some 200 ns
-/// when it does not have the key), and one being written with one waiting keeps the state thread busy.
+/// Frozen batches on their way at any time: one being written with one waiting keeps the state thread busy.
 pub const FROZEN_BATCHES_MAX: usize = 3;
-
-/// What was in the active batch before a step, newest change last.
-type Undo = Vec<(Vec<u8>, Option<Option<Bytes>>)>;
+/// A larger value that is read is not kept: it would push out too many others.
+const READ_BYTES_MAX: usize = 128 * 1024;
+/// Fewer bytes of rows cost the store little, and an ordinary step changes no more.
+const LITTLE_BYTES: usize = 1024 * 1024;
+/// Rows are hot if there was one change of an active row for each so many of them.
+const ROWS_PER_REWRITE: usize = 16;
 
 /// Rows applied and not yet written. See the module.
 pub struct Overlay {
     id: OverlayId,
     store: Arc<dyn StateStore>,
-    active: Batch,
-    /// Oldest first.
-    frozen: VecDeque<FrozenBatch>,
+    cache: RefCell<RowCache>,
+    active: Active,
+    /// Oldest first, each with what its rows take in the cache.
+    frozen: VecDeque<(FrozenBatch, usize)>,
     frozen_bytes: usize,
     last_frozen: BatchNumber,
-    step: Option<Undo>,
-    /// In front of all layers.
-    cache: RefCell<RowCache>,
+    /// How many rows were active when the step began that is under way.
+    step: Option<usize>,
+    /// What active rows held before this step changed them.
+    undo: Batch,
     /// The first read of the store that failed.
     error: OnceLock<StateError>,
     room: Arc<OverlayRoom>,
     is_in_use: bool,
     share: Share,
+}
+
+/// What the next frozen batch will have.
+#[derive(Default)]
+struct Active {
+    rows: RefCell<Changed>,
+    applied: BTreeMap<GroupId, Index>,
+    bytes: usize,
+    /// Changes of rows that were active already.
+    rewrites: usize,
 }
 
 impl Overlay {
@@ -64,12 +80,13 @@ impl Overlay {
         Self {
             id,
             store,
-            active: Batch::new(),
+            active: Active::default(),
             frozen: VecDeque::new(),
             frozen_bytes: 0,
             last_frozen: BatchNumber(0),
             step: None,
-            cache: RefCell::new(RowCache::new(share.cache_bytes)),
+            undo: Batch::new(),
+            cache: RefCell::default(),
             error: OnceLock::new(),
             room,
             is_in_use: false,
@@ -89,11 +106,8 @@ impl Overlay {
             self.is_in_use = is_in_use;
             self.room.count(is_in_use);
         }
-        let share = self.room.share(is_in_use);
-        if self.share != share {
-            self.share = share;
-            self.cache.get_mut().resize(share.cache_bytes);
-        }
+        self.share = self.room.share(is_in_use);
+        self.shrink();
     }
 
     /// Starts a step that can be taken back as a whole: the apply of one entry.
@@ -102,34 +116,36 @@ impl Overlay {
     /// When a step is under way.
     pub fn begin_step(&mut self) {
         assert!(self.step.is_none(), "a step inside a step");
-        self.step = Some(Vec::new());
+        self.step = Some(self.active.rows.get_mut().all().len());
     }
 
     /// The step succeeded: with it, `group` is applied up to `index`. Also without a step begun.
     pub fn end_step(&mut self, group: GroupId, index: Index) {
         self.step = None;
-        self.active.set_applied(group, index);
+        self.undo.clear(LITTLE_BYTES);
+        self.active.applied.insert(group, index);
     }
 
     /// The step failed half way (a panic, a read error): everything is as it was when it began. Without
     /// a step under way this does nothing.
     pub fn undo_step(&mut self) {
-        for (key, before) in self.step.take().unwrap_or_default().into_iter().rev() {
-            self.cache.get_mut().forget(&key);
-            self.active.unset(key, before);
+        let Some(before) = self.step.take() else { return };
+        for (key, value) in std::mem::take(&mut self.undo).newest_first() {
+            self.set(key, value);
         }
+        self.take_back(|number, _| number >= before);
     }
 
     /// Whether there is something to freeze and room for it on the way to the store.
     #[must_use]
     pub fn can_freeze(&self) -> bool {
-        !self.active.is_empty() && self.frozen.len() < FROZEN_BATCHES_MAX
+        self.has_active() && self.has_room()
     }
 
     /// Whether there is anything to freeze.
     #[must_use]
     pub fn has_active(&self) -> bool {
-        !self.active.is_empty()
+        self.active.bytes > 0 || !self.active.applied.is_empty()
     }
 
     /// Whether there is room for another frozen batch on the way to the store.
@@ -138,18 +154,19 @@ impl Overlay {
         self.frozen.len() < FROZEN_BATCHES_MAX
     }
 
-    /// Throws away what the active batch says about keys with this prefix, and about `group`: the rows
+    /// Throws away the changes of keys with this prefix, and what was said of `group`: the rows
     /// are as they were at the last freeze.
     ///
     /// # Panics
     /// When a step is under way.
     pub fn discard(&mut self, prefix: &[u8], group: GroupId) {
         assert!(self.step.is_none(), "a step under way is undone, not discarded");
-        self.active.discard(prefix, group);
-        self.cache.get_mut().clear();
+        self.active.applied.remove(&group);
+        self.take_back(|_, key| key.starts_with(prefix));
+        self.cache.borrow_mut().shrink(0, self.last_written());
     }
 
-    /// Takes the active batch for the state thread; `None` if [`Overlay::can_freeze`] is false. Hand the
+    /// Takes the active rows for the state thread; `None` if [`Overlay::can_freeze`] is false. Hand the
     /// batches on in the order of their numbers.
     ///
     /// # Panics
@@ -160,32 +177,49 @@ impl Overlay {
             return None;
         }
         self.last_frozen.0 += 1;
-        let batch = Arc::new(std::mem::take(&mut self.active));
-        self.frozen_bytes += batch.bytes();
-        let frozen = FrozenBatch { overlay: self.id, number: self.last_frozen, batch };
-        self.frozen.push_back(frozen.clone());
+        let Active { rows, applied, bytes, .. } = std::mem::take(&mut self.active);
+        let (changed, cache) = (rows.into_inner(), self.cache.get_mut());
+        let rows = changed.all().iter().map(|id| cache.row(*id));
+        let small_bytes = rows.clone().map(|row| row.small_bytes()).sum();
+        let mut batch = Batch::with_capacity(rows.len(), small_bytes);
+        rows.for_each(|row| batch.push(row.key(), row.value()));
+        applied.into_iter().for_each(|(group, index)| batch.set_applied(group, index));
+        let frozen =
+            FrozenBatch { overlay: self.id, number: self.last_frozen, batch: batch.into() };
+        self.frozen_bytes += bytes;
+        self.frozen.push_back((frozen.clone(), bytes));
         Some(frozen)
     }
 
     /// The store has all batches up to this one.
     pub fn written(&mut self, up_to: BatchNumber) {
-        while self.frozen.front().is_some_and(|first| first.number <= up_to) {
-            if let Some(gone) = self.frozen.pop_front() {
-                self.frozen_bytes -= gone.batch.bytes();
+        while self.frozen.front().is_some_and(|(first, _)| first.number <= up_to) {
+            if let Some((_, bytes)) = self.frozen.pop_front() {
+                self.frozen_bytes -= bytes;
             }
         }
+        self.shrink();
     }
 
     /// Bytes of all rows not yet written.
     #[must_use]
     pub fn bytes(&self) -> usize {
-        self.active.bytes() + self.frozen_bytes
+        self.active.bytes + self.frozen_bytes
     }
 
     /// Whether the rows that are not frozen yet are worth a batch of their own.
     #[must_use]
     pub fn has_much(&self) -> bool {
-        self.active.bytes() >= limits::STATE_BATCH_BYTES.min(self.share.bytes / 2)
+        self.active.bytes >= self.share.bytes / 2
+            || self.active.bytes >= limits::STATE_BATCH_BYTES && !self.is_hot()
+    }
+
+    /// Whether many rows are active, and are changed again and again: the longer they wait, the less the
+    /// store has to write.
+    #[must_use]
+    pub fn is_hot(&self) -> bool {
+        self.active.bytes >= LITTLE_BYTES
+            && self.active.rewrites * ROWS_PER_REWRITE >= self.active.rows.borrow().all().len()
     }
 
     /// Whether it holds as much as it may.
@@ -204,7 +238,7 @@ impl Overlay {
     /// Whether everything is in the store.
     #[must_use]
     pub fn is_empty(&self) -> bool {
-        self.active.is_empty() && self.frozen.is_empty()
+        !self.has_active() && self.frozen.is_empty()
     }
 
     /// The store behind it.
@@ -219,83 +253,123 @@ impl Overlay {
         self.error.take()
     }
 
-    fn newest_first(&self) -> impl Iterator<Item = &Batch> {
-        let frozen = self.frozen.iter().rev().map(|frozen| frozen.batch.as_ref());
-        std::iter::once(&self.active).chain(frozen)
+    fn last_written(&self) -> BatchNumber {
+        BatchNumber(self.last_frozen.0 - self.frozen.len() as u64)
     }
 
-    fn set(&mut self, key: Vec<u8>, value: Option<Bytes>) {
-        self.cache.get_mut().put(&key, value.clone());
-        match &mut self.step {
-            None => {
-                self.active.set(key, value);
+    /// Keeps the cache to its share, of which rows that have to stay leave a quarter to others.
+    fn shrink(&self) {
+        let most = self.share.cache_bytes.max(self.bytes() + self.share.cache_bytes / 4);
+        self.cache.borrow_mut().shrink(most, self.last_written());
+    }
+
+    fn set(&mut self, key: &[u8], value: Value<'_>) {
+        let (cache, batch) = (self.cache.get_mut(), BatchNumber(self.last_frozen.0 + 1));
+        let known = cache.find(key);
+        let id = known.unwrap_or_else(|| cache.add(key, value, batch));
+        let row = cache.row(id);
+        if known.is_some() && row.batch == batch {
+            if self.step.is_some() {
+                self.undo.push(key, row.value());
             }
-            Some(undo) => {
-                let before = self.active.set(key.clone(), value);
-                undo.push((key, before));
+            self.active.bytes -= row.bytes();
+            self.active.rewrites += usize::from(matches!(value, Value::Small(_)));
+        } else {
+            self.active.rows.get_mut().push(id, key);
+        }
+        if known.is_some() {
+            cache.write(id, key, value, batch);
+        }
+        self.active.bytes += cache.row(id).bytes();
+        self.shrink();
+    }
+
+    /// Some active rows, chosen by how many came before them and by their keys, are as at the last freeze.
+    fn take_back(&mut self, is_meant: impl Fn(usize, &[u8]) -> bool) {
+        let cache = self.cache.get_mut();
+        for (number, &id) in self.active.rows.take().all().iter().enumerate() {
+            let row = cache.row(id);
+            if !is_meant(number, row.key()) {
+                self.active.rows.get_mut().push(id, row.key());
+                continue;
+            }
+            self.active.bytes -= row.bytes();
+            let key = row.key().to_vec();
+            cache.forget(id);
+            let mut frozen = self.frozen.iter().rev();
+            let before = frozen.find_map(|(one, _)| Some((one.batch.get(&key)?, one.number)));
+            if let Some((value, batch)) = before {
+                cache.add(&key, value, batch);
             }
         }
+    }
+
+    /// The rows of `from..to` that the store does not have yet, removals too. They are copies, so that who
+    /// looks at one may read others.
+    fn unwritten(&self, from: &[u8], to: &[u8]) -> impl Iterator<Item = (Vec<u8>, Option<Bytes>)> {
+        let first_active = move |from: &[u8]| -> Option<RowId> {
+            self.active.rows.borrow_mut().first(&self.cache.borrow(), from, to)
+        };
+        let frozen = merged(self.frozen.iter().rev().map(|(one, _)| one.batch.as_ref()), from);
+        let mut frozen = frozen.take_while(move |(key, _)| *key < to).peekable();
+        let mut active = first_active(from);
+        std::iter::from_fn(move || {
+            let cache = self.cache.borrow();
+            let row = active.map(|id| cache.row(id));
+            let before = frozen.next_if(|(key, _)| row.is_none_or(|row| *key < row.key()));
+            let (key, value) = before.or_else(|| {
+                let row = row?;
+                frozen.next_if(|(key, _)| *key == row.key());
+                active = first_active(&[row.key(), &[0]].concat());
+                Some((row.key(), row.value()))
+            })?;
+            Some((key.to_vec(), value.kept()))
+        })
     }
 }
 
 impl Rows for Overlay {
     fn get(&self, key: &[u8]) -> Option<Bytes> {
-        let mut cache = self.cache.borrow_mut();
-        if let Some(value) = cache.get(key) {
-            return value;
+        let known = self.cache.borrow_mut().find(key);
+        if let Some(id) = known {
+            return self.cache.borrow().row(id).value().kept();
         }
-        let value = match self.newest_first().find_map(|batch| batch.get(key)) {
-            Some(value) => value.clone(),
-            None => match self.store.get(key) {
-                Ok(value) => value,
-                Err(error) => {
-                    self.error.get_or_init(|| error);
-                    return None;
-                }
-            },
-        };
-        cache.put(key, value.clone());
+        let value = self.store.get(key).map_err(|error| self.error.set(error)).ok()?;
+        if is_key(key) && value.as_ref().map_or(0, Bytes::len) <= READ_BYTES_MAX {
+            self.cache.borrow_mut().add(key, Value::of(value.as_ref()), BatchNumber(0));
+            self.shrink();
+        }
         value
     }
 
     fn range(&self, from: &[u8], to: &[u8], each: &mut dyn FnMut(&[u8], &[u8]) -> bool) {
-        let mut newer = Layers::range(self.newest_first(), from, to);
+        let mut newer = self.unwritten(from, to).peekable();
         let mut go_on = true;
-        let read = self.store.range(from, to, &mut |key, value| {
-            // Our rows before this one, and on it.
-            while go_on && newer.peek_key().is_some_and(|ours| ours < key) {
-                go_on = emit(&mut newer, each);
-            }
-            if go_on {
-                go_on = match newer.peek_key() {
-                    Some(ours) if ours == key => emit(&mut newer, each),
-                    _ => each(key, value),
-                };
-            }
+        let mut show = |key: &[u8], value: Option<&[u8]>| {
+            go_on = go_on && value.is_none_or(|value| each(key, value));
             go_on
+        };
+        let read = self.store.range(from, to, &mut |key, value| {
+            // Our rows before this one, and in its place.
+            while let Some((ours, value)) = newer.next_if(|(ours, _)| ours.as_slice() <= key) {
+                let go_on = show(&ours, value.as_deref());
+                if !go_on || ours == key {
+                    return go_on;
+                }
+            }
+            show(key, Some(value))
         });
-        if let Err(error) = read {
-            self.error.get_or_init(|| error);
-            return;
-        }
-        while go_on && newer.peek_key().is_some() {
-            go_on = emit(&mut newer, each);
+        match read {
+            Ok(()) => _ = newer.all(|(key, value)| show(&key, value.as_deref())),
+            Err(error) => _ = self.error.set(error),
         }
     }
 
     fn put(&mut self, key: Vec<u8>, value: Bytes) {
-        self.set(key, Some(value));
+        self.set(&key, Value::of(Some(&value)));
     }
 
     fn delete(&mut self, key: Vec<u8>) {
-        self.set(key, None);
-    }
-}
-
-/// Shows the next row, unless it is a removal; false if `each` has had enough.
-fn emit(layers: &mut Layers<'_>, each: &mut dyn FnMut(&[u8], &[u8]) -> bool) -> bool {
-    match layers.next() {
-        Some((key, Some(value))) => each(key, value),
-        _ => true,
+        self.set(&key, Value::Removed);
     }
 }

@@ -607,11 +607,18 @@ enum Op {
     End,
     Undo,
     Freeze,
+    /// What was changed in the space of this key.
+    Discard(u8),
     /// The state thread writes the oldest frozen batch; the overlay hears of it later.
     Write,
     Hear,
     Get(u8),
     Range(u8, u8, u8),
+}
+
+/// Keys in the order of their numbers, ten in each space.
+fn row(number: u8) -> Vec<u8> {
+    [&[0; 8][..], &[number / 10, number]].concat()
 }
 
 fn op() -> impl Strategy<Value = Op> {
@@ -622,6 +629,7 @@ fn op() -> impl Strategy<Value = Op> {
         1 => Just(Op::End),
         1 => Just(Op::Undo),
         2 => Just(Op::Freeze),
+        1 => (0..40u8).prop_map(Op::Discard),
         2 => Just(Op::Write),
         2 => Just(Op::Hear),
         3 => (0..40u8).prop_map(Op::Get),
@@ -633,21 +641,23 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 512, ..ProptestConfig::default() })]
 
     #[test]
-    fn an_overlay_is_a_map(ops in prop::collection::vec(op(), 1..200)) {
+    fn an_overlay_is_a_map(ops in prop::collection::vec(op(), 1..200), cache in 0..9_000usize) {
         let store = ModelStore::default();
-        let mut overlay = Overlay::new(Arc::new(store.clone()));
+        let room = Arc::new(OverlayRoom::new(usize::MAX, cache));
+        let mut overlay = Overlay::one_of(ONLY, Arc::new(store.clone()), room);
         let mut model = BTreeMap::<Vec<u8>, Vec<u8>>::new();
-        let mut before_step = None;
+        let (mut before_step, mut at_freeze) = (None, model.clone());
         let (mut on_the_way, mut unheard) = (std::collections::VecDeque::new(), None);
         for op in ops {
             match op {
                 Op::Put(key, value) => {
-                    overlay.put(vec![key], Bytes::from(vec![value]));
-                    model.insert(vec![key], vec![value]);
+                    let value = vec![value; usize::from(value).pow(3) / 3_000];
+                    overlay.put(row(key), value.clone().into());
+                    model.insert(row(key), value);
                 }
                 Op::Delete(key) => {
-                    overlay.delete(vec![key]);
-                    model.remove(&vec![key]);
+                    overlay.delete(row(key));
+                    model.remove(&row(key));
                 }
                 Op::Begin if before_step.is_none() => {
                     overlay.begin_step();
@@ -662,8 +672,18 @@ proptest! {
                     overlay.undo_step();
                     model = before_step.take().unwrap_or(model);
                 }
-                Op::Freeze if before_step.is_none() => on_the_way.extend(overlay.freeze()),
-                Op::Freeze => {}
+                Op::Freeze if before_step.is_none() && overlay.can_freeze() => {
+                    on_the_way.extend(overlay.freeze());
+                    at_freeze = model.clone();
+                }
+                Op::Discard(key) if before_step.is_none() => {
+                    let prefix = &row(key)[..9];
+                    overlay.discard(prefix, GroupId(1));
+                    model.retain(|key, _| !key.starts_with(prefix));
+                    let before = at_freeze.clone().into_iter();
+                    model.extend(before.filter(|(key, _)| key.starts_with(prefix)));
+                }
+                Op::Freeze | Op::Discard(_) => {}
                 Op::Write => {
                     if let Some(frozen) = on_the_way.pop_front() {
                         store.write(&[frozen.batch]).expect("writes");
@@ -676,18 +696,18 @@ proptest! {
                     }
                 }
                 Op::Get(key) => {
-                    let got = overlay.get(&[key]).map(|value| value.to_vec());
-                    prop_assert_eq!(got.as_ref(), model.get(&vec![key]));
+                    let got = overlay.get(&row(key)).map(|value| value.to_vec());
+                    prop_assert_eq!(got.as_ref(), model.get(&row(key)));
                 }
                 Op::Range(from, to, most) => {
                     let mut got = Vec::new();
-                    overlay.range(&[from], &[to], &mut |key, value| {
+                    overlay.range(&row(from), &row(to), &mut |key, value| {
                         got.push((key.to_vec(), value.to_vec()));
                         got.len() < usize::from(most)
                     });
                     let want: Vec<_> = model
                         .iter()
-                        .filter(|(key, _)| (from..to).contains(&key[0]))
+                        .filter(|(key, _)| (row(from)..row(to)).contains(*key))
                         .take(usize::from(most))
                         .map(|(key, value)| (key.clone(), value.clone()))
                         .collect();
@@ -696,6 +716,21 @@ proptest! {
             }
         }
     }
+}
+
+#[test]
+fn rows_that_are_changed_again_and_again_wait_for_a_larger_batch() {
+    let puts_until_much = |keys: u32| {
+        let mut overlay = Overlay::new(Arc::new(ModelStore::default()));
+        (0..40_000u32).position(|n| {
+            let key = if n % 2 == 0 { n } else { n % keys };
+            overlay.put(key.to_be_bytes().to_vec(), Bytes::from(vec![0; 4_000]));
+            overlay.has_much()
+        })
+    };
+    let rows_of = |bytes: usize| bytes / (4_004 + ROW_OVERHEAD_BYTES);
+    assert_eq!(puts_until_much(u32::MAX), Some(rows_of(crate::limits::STATE_BATCH_BYTES)));
+    assert_eq!(puts_until_much(1), Some(2 * rows_of(crate::limits::OVERLAY_BYTES_MAX / 2)));
 }
 
 /// The work-around for fjall's worker dead-lock holds: memtables of 1 MiB, writes as fast as they go.

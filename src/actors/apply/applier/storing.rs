@@ -1,6 +1,6 @@
 //! What was applied on its way to the store, and what has to wait until it is there.
 
-use super::{AfterFreeze, Applier, FREEZE_MILLIS, Installing};
+use super::{AfterFreeze, Applier, FREEZE_HOT_MILLIS, FREEZE_MILLIS, Installing};
 use crate::actors::apply::ApplySink;
 use crate::actors::apply::command::Reply;
 use crate::actors::apply::live::GroupLife;
@@ -12,10 +12,15 @@ use crate::store::state::Command;
 use crate::time::MonoMillis;
 
 impl<S: ApplySink> Applier<S> {
+    /// From one freeze to the next at the latest.
+    pub(super) fn freeze_millis(&self) -> u64 {
+        if self.overlay.is_hot() { FREEZE_HOT_MILLIS } else { FREEZE_MILLIS }
+    }
+
     pub(super) fn freeze_if_due(&mut self, now: MonoMillis) {
         let due = !self.after_freeze.is_empty()
             || self.overlay.has_much()
-            || (self.overlay.has_active() && now.since(self.frozen_at) >= FREEZE_MILLIS);
+            || (self.overlay.has_active() && now.since(self.frozen_at) >= self.freeze_millis());
         if due && self.freeze() {
             self.frozen_at = now;
         }
