@@ -14,6 +14,7 @@ mod command;
 pub mod decimal;
 mod entry;
 mod eval;
+mod events;
 pub mod flow;
 pub mod glob;
 mod hash;
@@ -38,6 +39,7 @@ pub use command::{
 };
 pub use entry::{EntryBuilder, EntryReader, PayloadError, Record};
 pub use eval::{Digest, Eval, Prepared, SCRIPT_BYTES_MAX, ScriptCommand};
+pub use events::{EventClasses, Interest, KeyEvent, Notices};
 pub use hash::{HASH_BITS, key_hash};
 pub use machine::{
     ApplyError, Cut, DamagedRow, Genesis, Machine, MachineStats, Moment, OpenError, PageError,

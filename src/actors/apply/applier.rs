@@ -1,6 +1,7 @@
 //! An apply thread's thinking: commands in, effects through the sink. No thread, no clock.
 
 mod lives;
+mod notices;
 mod storing;
 mod waits;
 
@@ -12,7 +13,7 @@ use crate::actors::group::event::{Applied, ApplyItem, ConfirmedRead, ReplyTo, Ro
 use crate::actors::snapshots::View;
 use crate::actors::supervision::guarded;
 use crate::controls;
-use crate::ids::{Generation, GroupId, Index};
+use crate::ids::{Generation, GroupId, Index, Term};
 use crate::kv::Moment;
 use crate::net::message::{Answer, Outcome, Refusal, Work};
 use crate::raft::{Entry, EntryKind, Membership, MembershipChange, SnapshotMeta};
@@ -79,6 +80,8 @@ struct Hosted {
     /// The revision of its holdings that the sink was told.
     holdings: Option<u64>,
     waiting: Waiting,
+    /// The last term in which this replica led.
+    led: Option<Term>,
 }
 
 impl Hosted {
@@ -261,6 +264,7 @@ impl<S: ApplySink> Applier<S> {
                 news: true,
                 holdings: None,
                 waiting: Waiting::default(),
+                led: None,
             };
             self.groups.insert(group, hosted);
             self.touch(group);
@@ -343,7 +347,14 @@ impl<S: ApplySink> Applier<S> {
                         items.push_front(ApplyItem::Entries(entries.into()));
                     }
                 }
-                ApplyItem::Reads { reads, clock, until } => self.read(group, reads, clock, until),
+                ApplyItem::Reads { reads, clock, until } => {
+                    self.begin_notices(group, true);
+                    self.read(group, reads, clock, until);
+                    self.end_notices(group, true);
+                }
+                ApplyItem::LeadBegan(term) => {
+                    self.groups.entry(group).and_modify(|hosted| hosted.led = Some(term));
+                }
                 ApplyItem::LeadEnded => self.send_away(group, Refusal::NotLeader(None)),
                 ApplyItem::Ahead(millis) => {
                     let hosted = self.groups.get_mut(&group);
@@ -375,7 +386,7 @@ impl<S: ApplySink> Applier<S> {
             ApplyItem::Reads { reads, .. } => {
                 self.answers.extend(reads.iter().map(not_read));
             }
-            ApplyItem::Ahead(_) | ApplyItem::LeadEnded => {}
+            ApplyItem::Ahead(_) | ApplyItem::LeadBegan(_) | ApplyItem::LeadEnded => {}
         }
     }
 
@@ -400,6 +411,8 @@ impl<S: ApplySink> Applier<S> {
         entry: &Entry,
         routes: &[Route],
     ) -> bool {
+        let is_own = self.groups[&group].led == Some(entry.term);
+        self.begin_notices(group, is_own);
         let hosted = self.groups.get_mut(&group).expect("checked by `work`");
         let machine = hosted.machine.as_mut().expect("checked by `work`");
         if entry.index <= machine.index() {
@@ -433,6 +446,7 @@ impl<S: ApplySink> Applier<S> {
                     self.touch(group);
                     self.entries += 1;
                     self.commands += replies.len() as u64;
+                    self.end_notices(group, is_own);
                     self.route(replies, routes);
                     self.ring(group);
                     if let Some(moment) = moment {

@@ -4,7 +4,7 @@ use crate::actors::group::event::{Applied, ApplyItem, ReplyTo};
 use crate::actors::snapshots::View;
 use crate::ids::{Epoch, Generation, GroupId, Index};
 use crate::kv::migration::Moves;
-use crate::kv::{Genesis, Moment};
+use crate::kv::{Genesis, Interest, Moment, Notices};
 use crate::net::message::{Answer, UnitId, Wanted};
 use crate::raft::{Membership, SnapshotMeta};
 use crate::rows::RowGeneration;
@@ -239,6 +239,12 @@ pub trait ApplySink: Send {
     fn moment(&mut self, _: Source, _: Index, _: Moment) -> Option<OnView> {
         None
     }
+    /// What is to be noted of what happens to keys. Asked before each entry and each batch of reads.
+    fn interest(&mut self) -> Interest {
+        Interest::default()
+    }
+    /// What was noted while a group's state came to this entry, or was read there; before the answers.
+    fn notices(&mut self, _: GroupId, _: Index, _: Notices) {}
     /// So many units of reads were refused because their lease had ended.
     fn leases_ended(&mut self, _units: usize) {}
     /// Counts for the metrics.

@@ -369,7 +369,7 @@ impl GroupActor {
                     let outcome = Outcome::NotDone(Refusal::NoReplica);
                     (read.to, Answer { unit: read.unit, outcome })
                 })),
-                ApplyItem::Ahead(_) | ApplyItem::LeadEnded => {}
+                ApplyItem::Ahead(_) | ApplyItem::LeadBegan(_) | ApplyItem::LeadEnded => {}
             }
         }
         // What failed once may fail again; then the askers find out by waiting.
@@ -683,7 +683,7 @@ fn core_observes(core: Option<&Core>) -> bool {
 fn is_awaited(item: &ApplyItem) -> bool {
     match item {
         ApplyItem::Reads { .. } | ApplyItem::LeadEnded => true,
-        ApplyItem::Ahead(_) => false,
+        ApplyItem::Ahead(_) | ApplyItem::LeadBegan(_) => false,
         ApplyItem::Entries(entries) => {
             let bytes = entries.iter().map(|(entry, _)| entry.data.len()).sum::<usize>();
             bytes > UNHURRIED_BYTES_MAX || entries.iter().any(|(_, routes)| !routes.is_empty())

@@ -973,6 +973,9 @@ impl Driver {
         self.lead = lead;
         self.freshness.lost();
         out.lead = Some(lead);
+        if lead.role == Role::Leader {
+            out.apply.push(ApplyItem::LeadBegan(lead.term));
+        }
         if led && lead.role != Role::Leader {
             self.clock.reset();
             self.held = None;

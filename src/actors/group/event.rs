@@ -229,6 +229,8 @@ pub enum ApplyItem {
     Ahead(i64),
     /// Another replica leads, and clients wait there.
     LeadEnded,
+    /// This replica leads in this term: the key events of its entries are sent from here.
+    LeadBegan(Term),
 }
 
 /// What became of a proposal of a change: where it stands in the log, or why it never will. The number names

@@ -86,7 +86,7 @@ impl Trio {
                 ApplyItem::Reads { reads, .. } => {
                     self.outcomes.extend(reads.iter().map(|read| (read.unit.0, None)));
                 }
-                ApplyItem::Ahead(_) | ApplyItem::LeadEnded => {}
+                ApplyItem::Ahead(_) | ApplyItem::LeadBegan(_) | ApplyItem::LeadEnded => {}
             }
         }
         true

@@ -5,6 +5,7 @@
 mod collection;
 
 use crate::kv::answer::{Answer, DamagedRow, Fault};
+use crate::kv::events::Class;
 use crate::kv::flow::Outlet;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::tree::Nodes;
@@ -46,6 +47,17 @@ pub(in crate::kv) trait Ground: Nodes {
 
     /// The feature level by which this is carried out.
     fn level(&self) -> u32;
+
+    /// The key that was opened last has changed: the event, as Redis calls it. That the key is new
+    /// or gone need not be said.
+    fn notify(&self, class: Class, event: &'static str);
+
+    /// The same, if so many elements are any.
+    fn notify_of(&self, elements: u64, class: Class, event: &'static str) {
+        if elements > 0 {
+            self.notify(class, event);
+        }
+    }
 }
 
 /// A key in the hand.
@@ -111,6 +123,21 @@ impl Entry {
         if value.is_some() || is_there {
             *self = Self { value, deadline: None, replaced: true };
         }
+    }
+
+    /// Gives it what a command has made, or removes it if that is nothing, and tells of it.
+    pub(in crate::kv) fn store(
+        &mut self,
+        value: Option<Value>,
+        ground: &dyn Ground,
+        (class, event): (Class, &'static str),
+    ) {
+        if value.is_some() {
+            ground.notify(class, event);
+        } else if self.value().is_some() {
+            ground.notify(Class::Generic, "del");
+        }
+        self.replace(value);
     }
 
     /// It expires then, which is later than now. Its value is a new one.

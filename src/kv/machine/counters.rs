@@ -3,6 +3,7 @@
 use super::fault::Answer;
 use super::slot::Life;
 use super::state::Machine;
+use crate::kv::events::Class;
 use crate::kv::number::{self, SumError};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::rows::Rows;
@@ -21,6 +22,7 @@ impl Machine {
         let text = after.to_string();
         self.check_size(text.len() as u64)?;
         self.put(rows, slot, held.as_ref().map_or(Life::Endless, Life::of), text.as_bytes());
+        self.journal.changed(Class::String, "incrby", key);
         Ok(Reply::Integer(after))
     }
 
@@ -37,6 +39,7 @@ impl Machine {
         let text = sum(before, by).map_err(SumError::to_reply)?;
         self.check_size(text.len() as u64)?;
         self.put(rows, slot, held.as_ref().map_or(Life::Endless, Life::of), text.as_bytes());
+        self.journal.changed(Class::String, "incrbyfloat", key);
         Ok(Reply::text(text))
     }
 }

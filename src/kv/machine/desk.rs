@@ -2,10 +2,12 @@
 //! when something else looks at the rows or the entry is over. So a thousand pushes to a list write its
 //! last node once.
 
+use super::journal::{Journal, Presence};
 use super::slot::{Life, Slot};
 use super::state::Machine;
 use crate::controls::{Control, active};
 use crate::ids::Bucket;
+use crate::kv::events::Class;
 use crate::kv::keys::{Collection, Entry, Value};
 use crate::rows::Rows;
 use bytes::Bytes;
@@ -13,6 +15,9 @@ use std::collections::BTreeMap;
 
 /// With more bytes it is cleared before the entry is over.
 pub(super) const DESK_BYTES_MAX: usize = 4 * 1024 * 1024;
+
+/// A data row, and what happened to its key.
+pub(super) type RowEvent = (Vec<u8>, Class, &'static str);
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
@@ -23,9 +28,25 @@ pub(super) struct Desk {
     pub(super) bytes: usize,
     /// What was put here since those that had not changed went, about.
     looked_at: usize,
+    /// The events of the last command, if anybody listens.
+    pub(super) events: Vec<RowEvent>,
 }
 
 impl Desk {
+    /// Notes the events of the last command, and which keys came and went with them.
+    pub(super) fn tell(&mut self, journal: &Journal) {
+        for (row, class, event) in self.events.drain(..) {
+            let Some((slot, entry)) = self.keys.get_mut(&row) else { continue };
+            let is_there = entry.value().is_some();
+            journal.written(slot.key(), slot.presence, is_there);
+            journal.changed(class, event, slot.key());
+            if !is_there && event != "del" {
+                journal.event(Class::Generic, "del", slot.key());
+            }
+            slot.presence = if is_there { Presence::There } else { Presence::Absent };
+        }
+    }
+
     /// Puts a key here. Those that one command only looks at do not pile up.
     pub(super) fn put(&mut self, row: Vec<u8>, slot: Slot, entry: Entry) {
         let bytes = row.len() + entry.bytes();

@@ -2,7 +2,7 @@
 //! written here.
 
 use super::budget::Budget;
-use super::desk::Desk;
+use super::desk::{Desk, RowEvent};
 use super::fault::{Answer, Fault};
 use super::layout::{Held, Layout};
 use super::state::{Machine, reply_of};
@@ -10,6 +10,7 @@ use super::texts;
 use crate::database;
 use crate::ids::{Bucket, Epoch};
 use crate::kv::Words;
+use crate::kv::events::Class;
 use crate::kv::flow::{Counting, Head, Hearer, Outlet, Telling};
 use crate::kv::hash::key_hash;
 use crate::kv::keys::{Entry, Ground, Keys, Value};
@@ -19,7 +20,7 @@ use crate::kv::types::{Out, kind_of, write};
 use crate::rows::Rows;
 use crate::time::UnixMillis;
 use bytes::Bytes;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 
 /// See the module's first lines.
 struct Draft<'a, R> {
@@ -27,6 +28,8 @@ struct Draft<'a, R> {
     rows: &'a R,
     desk: &'a mut Desk,
     random: u64,
+    /// So many of the keys that are opened next count as hits or misses.
+    lookups: usize,
     ground: Here<'a, R>,
 }
 
@@ -42,6 +45,9 @@ struct Here<'a, R> {
     work: &'a Cell<u64>,
     level: u32,
     outlet: Option<&'a dyn Outlet>,
+    /// The key's data row, if anybody listens to events.
+    row: Option<Vec<u8>>,
+    events: RefCell<Vec<RowEvent>>,
 }
 
 /// Steps of a script for which a node is read and gone through.
@@ -82,6 +88,12 @@ impl<R: Rows> Ground for Here<'_, R> {
     fn level(&self) -> u32 {
         self.level
     }
+
+    fn notify(&self, class: Class, event: &'static str) {
+        if let Some(row) = &self.row {
+            self.events.borrow_mut().push((row.clone(), class, event));
+        }
+    }
 }
 
 impl<R: Rows> Keys for Draft<'_, R> {
@@ -97,6 +109,12 @@ impl<R: Rows> Keys for Draft<'_, R> {
             self.desk.put(row.clone(), slot, entry);
         }
         let (_, entry) = self.desk.keys.get_mut(&row).expect("it is there by now");
+        let journal = &self.machine.journal;
+        if self.lookups > 0 {
+            self.lookups -= 1;
+            journal.looked(key, entry.value().is_some());
+        }
+        self.ground.row = journal.is_on().then_some(row);
         Ok((entry, &self.ground))
     }
 
@@ -128,9 +146,12 @@ impl Machine {
         outlet: Option<&dyn Outlet>,
     ) -> Answer {
         let ground = self.ground(rows, (Bucket(0), Epoch(0)), time, budget, outlet);
-        let mut draft = Draft { machine: self, rows, desk, random: words.random(), ground };
+        let lookups = if words.is_write() { 0 } else { words.keys().count() };
+        let mut draft =
+            Draft { machine: self, rows, desk, random: words.random(), lookups, ground };
         let run = words.spec().run.expect("it has been looked up for that");
         let reply = run(&mut draft, words.as_slice())?;
+        draft.desk.events = draft.ground.events.take();
         // Clients know their keys without the mark of a database.
         let is_marked = || words.keys().next().is_some_and(|key| database::split(key).0 > 0);
         Ok(if words.names_keys() && is_marked() { reply.with_shown_keys() } else { reply })
@@ -170,6 +191,8 @@ impl Machine {
             work: &self.work,
             level: budget.level(),
             outlet,
+            row: None,
+            events: RefCell::default(),
         }
     }
 

@@ -4,6 +4,7 @@ use super::fault::Answer;
 use super::slot::Life;
 use super::state::Machine;
 use crate::kv::command::{Deadline, ExpireCondition, TtlUnit};
+use crate::kv::events::Class;
 use crate::kv::reply::Reply;
 use crate::rows::Rows;
 use crate::time::UnixMillis;
@@ -30,6 +31,9 @@ impl Machine {
         if met && life != before {
             self.keep(rows, slot, life, &held)?;
         }
+        if met {
+            self.journal.changed(Class::Generic, life.event(), key);
+        }
         Ok(Reply::flag(met))
     }
 
@@ -38,6 +42,7 @@ impl Machine {
         let held = slot.live.take().filter(|held| held.deadline.is_some());
         if let Some(held) = &held {
             self.keep(rows, slot, Life::Endless, held)?;
+            self.journal.changed(Class::Generic, "persist", key);
         }
         Ok(Reply::flag(held.is_some()))
     }
@@ -49,7 +54,7 @@ impl Machine {
         unit: TtlUnit,
         now: UnixMillis,
     ) -> Answer {
-        let Some(held) = self.find(rows, key)?.live else { return Ok(Reply::Integer(NO_KEY)) };
+        let Some(held) = self.look_up(rows, key)?.live else { return Ok(Reply::Integer(NO_KEY)) };
         let Some(deadline) = held.deadline else { return Ok(Reply::Integer(ENDLESS)) };
         let left = deadline.0.saturating_sub(now.0);
         let by_clocks = deadline.0.saturating_add_signed(self.ahead.saturating_neg());

@@ -4,8 +4,10 @@ use super::fault::{Answer, DamagedRow, Fault};
 use super::layout::{Held, row_overhead};
 use super::slot::Life;
 use super::state::Machine;
+use crate::database::split;
 use crate::ids::Bucket;
 use crate::kv::command::Describe;
+use crate::kv::events::Class;
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::rows::Rows;
@@ -22,7 +24,10 @@ impl Machine {
         let mut removed = 0;
         for key in keys {
             let slot = self.find(rows, key)?;
-            removed += i64::from(slot.live.is_some());
+            if slot.live.is_some() {
+                removed += 1;
+                self.journal.changed(Class::Generic, "del", key);
+            }
             self.remove(rows, slot);
         }
         Ok(Reply::Integer(removed))
@@ -31,13 +36,13 @@ impl Machine {
     pub(super) fn exists(&self, rows: &impl Rows, keys: &[Bytes]) -> Answer {
         let mut found = 0;
         for key in keys {
-            found += i64::from(self.find(rows, key)?.live.is_some());
+            found += i64::from(self.look_up(rows, key)?.live.is_some());
         }
         Ok(Reply::Integer(found))
     }
 
     pub(super) fn type_of(&self, rows: &impl Rows, key: &Bytes) -> Answer {
-        let held = self.find(rows, key)?.live;
+        let held = self.look_up(rows, key)?.live;
         let collection = held.as_ref().map(Held::collection).transpose()?;
         Ok(Reply::Status(match collection {
             None => "none".to_owned(),
@@ -73,6 +78,11 @@ impl Machine {
                 };
                 self.abandon_tree(rows, &target);
                 self.keep(rows, target, life, &held)?;
+                let is_move = split(from).0 != split(to).0;
+                let events =
+                    if is_move { ["move_from", "move_to"] } else { ["rename_from", "rename_to"] };
+                self.journal.changed(Class::Generic, events[0], from);
+                self.journal.changed(Class::Generic, events[1], to);
             }
             free
         };
@@ -98,6 +108,7 @@ impl Machine {
         let held = self.copied(rows, held, source.bucket(), target.bucket())?;
         self.abandon_tree(rows, &target);
         self.keep(rows, target, Life::of(&held), &held)?;
+        self.journal.changed(Class::Generic, "copy_to", to);
         Ok(Reply::flag(true))
     }
 

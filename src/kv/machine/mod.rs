@@ -13,6 +13,7 @@
 //! | `texts` | long strings, in parts |
 //! | `watches` | keys that clients watch until their EXEC |
 //! | `bells`, `rehearsal` | keys at which clients wait for something to take, and whether it would find some |
+//! | `journal` | key events, changed keys and counts, for those who listen |
 //! | `scripts`, `keepers` | scripts that are known by their names, and how one runs and sees keys |
 //! | `databases` | keys of databases 1 to 15, counted |
 //! | `slot` | one key: found, written, removed, counted, with its place in the index of deadlines |
@@ -40,6 +41,7 @@ mod dispatch;
 mod draft;
 mod expiry;
 mod fault;
+mod journal;
 mod keepers;
 mod keyspace;
 mod layout;

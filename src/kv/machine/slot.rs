@@ -3,7 +3,8 @@
 
 use super::buckets::Ownership;
 use super::fault::{DamagedRow, Fault};
-use super::layout::{Held, begin_value};
+use super::journal::Presence;
+use super::layout::{Held, begin_value, data_key};
 use super::marks::What;
 use super::state::Machine;
 use super::texts::WHOLE_BYTES_MAX;
@@ -25,6 +26,7 @@ pub(super) struct Slot {
     key_bytes: u64,
     row: Vec<u8>,
     stored: Option<Stored>,
+    pub(super) presence: Presence,
     /// What the command sees; `None` also if the key has expired and its row is still there.
     pub(super) live: Option<Held>,
 }
@@ -62,12 +64,25 @@ pub(super) enum Life {
 }
 
 impl Slot {
+    pub(super) fn key(&self) -> &[u8] {
+        &self.row[self.row.len() - self.key_bytes as usize..]
+    }
+
     pub(super) fn bucket(&self) -> Bucket {
         self.bucket
     }
 }
 
 impl Life {
+    /// The event of a key that gets this life.
+    pub(super) fn event(self) -> &'static str {
+        match self {
+            Self::Endless => "persist",
+            Self::Until(_) => "expire",
+            Self::Over => "del",
+        }
+    }
+
     /// Of a key that is there.
     pub(super) fn of(held: &Held) -> Self {
         held.deadline.map_or(Self::Endless, Self::Until)
@@ -83,7 +98,18 @@ impl Machine {
 
     /// Finds a key whose value is a string, if it has one.
     pub(super) fn find_text(&self, rows: &impl Rows, key: &[u8]) -> Result<Slot, Fault> {
-        let mut slot = self.find(rows, key)?;
+        self.with_text(rows, self.find(rows, key)?)
+    }
+
+    /// Finds a key for a read, which counts as a hit or a miss.
+    pub(super) fn look_up(&self, rows: &impl Rows, key: &[u8]) -> Result<Slot, Fault> {
+        let slot = self.find(rows, key)?;
+        self.journal.looked(key, slot.live.is_some());
+        Ok(slot)
+    }
+
+    /// A key with all of its string, if it has a value.
+    pub(super) fn with_text(&self, rows: &impl Rows, mut slot: Slot) -> Result<Slot, Fault> {
         if let Some(held) = slot.live.as_mut().filter(|held| held.is_collection) {
             *held = self.assembled(rows, slot.bucket, held)?.ok_or_else(ReplyError::wrong_type)?;
         }
@@ -101,7 +127,12 @@ impl Machine {
         let held = rows.get(&row).map(|value| Held::read(&value)).transpose()?;
         let stored = held.as_ref().map(Stored::of).transpose()?;
         let live = held.filter(|held| held.is_live(self.meta.time));
-        Ok(Slot { bucket, key_bytes: key_bytes as u64, row, stored, live })
+        let presence = match (&live, stored) {
+            (Some(_), _) => Presence::There,
+            (None, Some(_)) => Presence::Expired,
+            (None, None) => Presence::Absent,
+        };
+        Ok(Slot { bucket, key_bytes: key_bytes as u64, row, stored, presence, live })
     }
 
     /// Where a key's row is, in this life of its bucket.
@@ -242,6 +273,7 @@ impl Machine {
 
     /// Counts the change and moves the key in the index of deadlines.
     fn account(&mut self, rows: &mut impl Rows, slot: &Slot, after: Option<Stored>) {
+        self.journal.written(slot.key(), slot.presence, after.is_some());
         let bytes = |stored: Stored| slot.key_bytes + stored.value_bytes;
         self.count(rows, slot.bucket, &slot.row, slot.stored.map(bytes), after.map(bytes));
         let before = slot.stored.and_then(|stored| stored.deadline);
@@ -293,6 +325,10 @@ impl Machine {
         if held.deadline == Some(deadline) || is_over {
             let stored = Stored::of(&held)?;
             let before = key_bytes + stored.value_bytes;
+            // Of a bucket that is coming, the source tells.
+            if self.buckets.served(bucket).is_ok() {
+                self.journal.expired(data_key(&data_row)?);
+            }
             self.count(rows, bucket, &data_row, Some(before), None);
             self.abandon(rows, bucket, stored.tree);
             rows.delete(data_row);

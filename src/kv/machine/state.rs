@@ -7,6 +7,7 @@ use super::budget::Budget;
 use super::databases::Databases;
 use super::desk::Desk;
 use super::fault::{Answer, ApplyError, Fault, OpenError};
+use super::journal::Journal;
 use super::layout::{Layout, due_deadline};
 use super::ledger::MoveLedger;
 use super::meta::Meta;
@@ -18,6 +19,7 @@ use crate::controls::{Control, active};
 use crate::ids::{Bucket, Epoch, GroupId, Index, NodeId};
 use crate::kv::command::Command;
 use crate::kv::entry::{EntryReader, Record};
+use crate::kv::events::{Interest, Notices};
 use crate::kv::migration::{LiveMarks, Moves};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::session::{Session, SessionLimits, SessionRef, Sessions, Verdict};
@@ -92,6 +94,7 @@ pub struct Machine {
     pub(super) scripts: Scripts,
     pub(super) databases: Databases,
     pub(super) bells: Bells,
+    pub(super) journal: Journal,
     /// Collections that the present entry has changed.
     pub(super) desk: Desk,
     /// The deadline of the first due row, or earlier; `None` only if there is no due row.
@@ -186,6 +189,7 @@ impl Machine {
             scripts: Scripts::default(),
             databases: Databases::default(),
             bells: Bells::default(),
+            journal: Journal::default(),
             desk: Desk::default(),
             next_due: None,
             swept: UnixMillis(0),
@@ -315,6 +319,16 @@ impl Machine {
     /// of.
     pub fn set_ahead(&mut self, millis: i64) {
         self.ahead = millis;
+    }
+
+    /// From now on this is noted of what happens to keys.
+    pub fn set_interest(&mut self, interest: Interest) {
+        self.journal.interest = interest;
+    }
+
+    /// What was noted since this was asked last.
+    pub fn take_notices(&mut self) -> Notices {
+        self.journal.take()
     }
 
     /// Answers a command that is no write. `now` is the time by which the rest of a key's life is told;

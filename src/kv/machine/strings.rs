@@ -6,6 +6,7 @@ use super::layout::Held;
 use super::slot::Life;
 use super::state::Machine;
 use crate::kv::command::{Condition, Expiry, GetExpiry};
+use crate::kv::events::Class;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::rows::Rows;
 use bytes::Bytes;
@@ -13,7 +14,7 @@ use std::collections::BTreeMap;
 
 impl Machine {
     pub(super) fn get(&self, rows: &impl Rows, key: &Bytes) -> Answer {
-        Ok(bulk_or_nil(self.find_text(rows, key)?.live))
+        Ok(bulk_or_nil(self.with_text(rows, self.look_up(rows, key)?)?.live))
     }
 
     pub(super) fn mget(&self, rows: &impl Rows, keys: &[Bytes]) -> Answer {
@@ -58,6 +59,10 @@ impl Machine {
                 _ => given,
             };
             self.put(rows, slot, life, value);
+            self.journal.changed(Class::String, "set", key);
+            if given != Life::Endless {
+                self.journal.event(Class::Generic, given.event(), key);
+            }
         }
         Ok(match (get, met) {
             (true, _) => bulk_or_nil(before),
@@ -76,6 +81,7 @@ impl Machine {
         for (key, value) in pairs {
             let slot = self.find(rows, key)?;
             self.put(rows, slot, Life::Endless, value);
+            self.journal.changed(Class::String, "set", key);
         }
         Ok(Reply::Ok)
     }
@@ -91,10 +97,11 @@ impl Machine {
             if slot.live.is_some() {
                 return Ok(Reply::flag(false));
             }
-            slots.push((slot, value));
+            slots.push((key, slot, value));
         }
-        for (slot, value) in slots {
+        for (key, slot, value) in slots {
             self.put(rows, slot, Life::Endless, value);
+            self.journal.changed(Class::String, "set", key);
         }
         Ok(Reply::flag(true))
     }
@@ -110,6 +117,9 @@ impl Machine {
         let before = slot.live.take();
         self.budget.check_reply(before.as_ref().map_or(0, |held| held.value.len()))?;
         self.remove(rows, slot);
+        if before.is_some() {
+            self.journal.changed(Class::Generic, "del", key);
+        }
         Ok(bulk_or_nil(before))
     }
 
@@ -132,16 +142,18 @@ impl Machine {
             let mut slot = self.find(rows, key)?;
             if let Some(stored) = slot.live.take() {
                 self.keep(rows, slot, life, &stored)?;
+                self.journal.changed(Class::Generic, life.event(), key);
             }
         }
         Ok(Reply::Bulk(held.value))
     }
 
     pub(super) fn strlen(&self, rows: &impl Rows, key: &Bytes) -> Answer {
-        if let Some(long) = self.long_length(&self.find(rows, key)?)? {
+        let slot = self.look_up(rows, key)?;
+        if let Some(long) = self.long_length(&slot)? {
             return Ok(length(long));
         }
-        let held = self.find_text(rows, key)?.live;
+        let held = self.with_text(rows, slot)?.live;
         Ok(length(held.map_or(0, |held| held.value.len())))
     }
 
@@ -150,6 +162,7 @@ impl Machine {
         if let Some(before) = self.long_length(&slot)? {
             self.check_size((before + value.len()) as u64)?;
             self.change_long(rows, slot, before, value)?;
+            self.journal.changed(Class::String, "append", key);
             return Ok(length(before + value.len()));
         }
         let mut slot = self.find_text(rows, key)?;
@@ -159,15 +172,16 @@ impl Machine {
         let after = before.len() + value.len();
         self.check_size(after as u64)?;
         self.put_parts(rows, slot, life, &[&before, value]);
+        self.journal.changed(Class::String, "append", key);
         Ok(length(after))
     }
 
     pub(super) fn get_range(&self, rows: &impl Rows, key: &Bytes, start: i64, end: i64) -> Answer {
-        let slot = self.find(rows, key)?;
+        let slot = self.look_up(rows, key)?;
         if let Some(length) = self.long_length(&slot)? {
             return self.long_part(rows, &slot, part(length, start, end));
         }
-        let held = self.find_text(rows, key)?.live;
+        let held = self.with_text(rows, slot)?.live;
         let value = held.map_or_else(Bytes::new, |held| held.value);
         let (from, to) = part(value.len(), start, end);
         Ok(Reply::Bulk(value.slice(from..to)))
@@ -188,6 +202,7 @@ impl Machine {
             let end = offset.saturating_add(value.len() as u64).max(before as u64);
             self.check_size(end)?;
             self.change_long(rows, slot, offset as usize, value)?;
+            self.journal.changed(Class::String, "setrange", key);
             return Ok(length(end as usize));
         }
         let mut slot = self.find_text(rows, key)?;
@@ -205,6 +220,7 @@ impl Machine {
         let gap = vec![0; offset - head.len()];
         let tail = before.get(end..).unwrap_or_default();
         self.put_parts(rows, slot, life, &[head, &gap, value, tail]);
+        self.journal.changed(Class::String, "setrange", key);
         Ok(length(end.max(before.len())))
     }
 }

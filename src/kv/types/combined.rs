@@ -219,13 +219,13 @@ fn show(keys: &mut dyn Keys, words: &[Bytes], how: Combine) -> Answer {
     Ok(if wanted.with_scores { Reply::Pairs(paired(found)) } else { Reply::Array(found) })
 }
 
-fn keep(keys: &mut dyn Keys, words: &[Bytes], how: Combine) -> Answer {
+fn keep(keys: &mut dyn Keys, words: &[Bytes], how: Combine, event: &'static str) -> Answer {
     let wanted = Wanted::parse(keys, &words[2..], &words[0], how)?;
     if wanted.with_scores {
         return syntax();
     }
     let found = combine(keys, &wanted, how)?;
-    store(keys, &words[1], found)
+    store(keys, &words[1], found, event)
 }
 
 pub(super) fn zunion(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
@@ -247,13 +247,13 @@ pub(super) fn zintercard(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
 }
 
 pub(super) fn zunionstore(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    keep(keys, words, Combine::Union)
+    keep(keys, words, Combine::Union, "zunionstore")
 }
 
 pub(super) fn zinterstore(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    keep(keys, words, Combine::Inter)
+    keep(keys, words, Combine::Inter, "zinterstore")
 }
 
 pub(super) fn zdiffstore(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    keep(keys, words, Combine::Diff)
+    keep(keys, words, Combine::Diff, "zdiffstore")
 }

@@ -6,6 +6,7 @@ use super::scores::{SCORE_BYTES, Scores, score_of};
 use super::streams::{Restored, dump_stream};
 use super::walk::kept_max;
 use crate::kv::answer::{Answer, DamagedRow, Fault};
+use crate::kv::events::Class;
 use crate::kv::keys::{Entry, Ground, Keys, Kind, Value};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
@@ -171,7 +172,7 @@ fn restore(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let now = ground.time().0;
     let deadline = if options.is_instant || life == 0 { life } else { now.saturating_add(life) };
     let is_over = life > 0 && deadline <= now;
-    entry.replace(Some(value).filter(|_| !is_over));
+    entry.store(Some(value).filter(|_| !is_over), ground, (Class::Generic, "restore"));
     if life > 0 && !is_over {
         entry.expire(UnixMillis(deadline));
     }

@@ -5,6 +5,7 @@ use super::arguments::{
 };
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::decimal;
+use crate::kv::events::Class;
 use crate::kv::keys::{Collection, Gathered, Ground, Keys, Kind, Run};
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
@@ -180,6 +181,7 @@ fn write(keys: &mut dyn Keys, words: &[Bytes]) -> Result<u64, Fault> {
     for [field, value] in pairs {
         added += u64::from(!hash.set(&hashed(ground, field), value)?);
     }
+    ground.notify(Class::Hash, "hset");
     Ok(added)
 }
 
@@ -197,6 +199,7 @@ fn hsetnx(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let is_new = get(hash, ground, &words[2])?.is_none();
     if is_new {
         hash.writer(ground).set(&hashed(ground, &words[2]), &words[3])?;
+        ground.notify(Class::Hash, "hset");
     }
     Ok(Reply::flag(is_new))
 }
@@ -208,6 +211,7 @@ fn hdel(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     for field in &words[2..] {
         removed += u64::from(hash.remove(&hashed(ground, field))?);
     }
+    ground.notify_of(removed, Class::Hash, "hdel");
     Ok(count(removed))
 }
 
@@ -215,6 +219,7 @@ fn hdel(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
 fn renew(
     keys: &mut dyn Keys,
     words: &[Bytes],
+    event: &'static str,
     renewed: impl FnOnce(Option<Bytes>) -> Result<String, ReplyError>,
 ) -> Result<String, Fault> {
     let (entry, ground) = keys.open(&words[1])?;
@@ -225,12 +230,13 @@ fn renew(
     let after = renewed(before)?;
     let mut hash = entry.make(Kind::Hash)?.writer(ground);
     hash.set(&hashed(ground, &words[2]), after.as_bytes())?;
+    ground.notify(Class::Hash, event);
     Ok(after)
 }
 
 fn hincrby(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let by = integer(&words[3])?;
-    let after = renew(keys, words, |before| {
+    let after = renew(keys, words, "hincrby", |before| {
         let not_an_integer = || ReplyError::err("hash value is not an integer");
         let before = match before {
             Some(text) => number::integer(&text).ok_or_else(not_an_integer)?,
@@ -247,7 +253,7 @@ fn hincrbyfloat(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         number::SumError::NotFinite => ReplyError::err("value is NaN or Infinity"),
         error => error.to_reply(),
     })?;
-    let after = renew(keys, words, |before| {
+    let after = renew(keys, words, "hincrbyfloat", |before| {
         let before = before.unwrap_or_else(|| Bytes::from_static(b"0"));
         decimal::sum(&before, by.as_bytes()).map_err(|error| match error {
             number::SumError::NotAFloat => ReplyError::err("hash value is not a float"),

@@ -5,6 +5,7 @@ use super::arguments::{
     syntax,
 };
 use crate::kv::answer::{Answer, Fault};
+use crate::kv::events::Class;
 use crate::kv::keys::{Collection, Gathered, Ground, Keys, Kind, Run};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
@@ -86,6 +87,14 @@ enum End {
 }
 
 impl End {
+    fn push_event(self) -> &'static str {
+        if self == Self::Left { "lpush" } else { "rpush" }
+    }
+
+    fn pop_event(self) -> &'static str {
+        if self == Self::Left { "lpop" } else { "rpop" }
+    }
+
     fn parse(word: &Bytes) -> Result<Self, Fault> {
         match word {
             word if is(word, "LEFT") => Ok(Self::Left),
@@ -147,6 +156,7 @@ fn push(keys: &mut dyn Keys, words: &[Bytes], end: End, only_if_there: bool) -> 
         let place = if end == End::Left { 0 } else { list.len() };
         list.writer(ground).insert(place, element)?;
     }
+    ground.notify(Class::List, end.push_event());
     Ok(count(list.len()))
 }
 
@@ -195,6 +205,7 @@ fn pop(keys: &mut dyn Keys, words: &[Bytes], end: End) -> Answer {
         return Ok(if wanted.is_some() { Reply::NilArray } else { Reply::Nil });
     };
     let mut taken = take(list, ground, end, wanted.unwrap_or(1))?;
+    ground.notify_of(taken.len() as u64, Class::List, end.pop_event());
     Ok(if wanted.is_some() { Reply::Array(taken) } else { taken.pop().unwrap_or(Reply::Nil) })
 }
 
@@ -214,6 +225,7 @@ fn pop_any(keys: &mut dyn Keys, words: &[Bytes], end: End) -> Answer {
         let (entry, ground) = keys.open(name)?;
         if let Some(list) = entry.find(Kind::List)? {
             let taken = take(list, ground, end, 1)?;
+            ground.notify(Class::List, end.pop_event());
             return Ok(Reply::Array(
                 [Reply::Bulk(name.clone())].into_iter().chain(taken).collect(),
             ));
@@ -257,6 +269,7 @@ fn pop_first(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         let (entry, ground) = keys.open(name)?;
         if let Some(list) = entry.find(Kind::List)? {
             let taken = take(list, ground, end, wanted)?;
+            ground.notify(Class::List, end.pop_event());
             return Ok(Reply::Array(vec![Reply::Bulk(name.clone()), Reply::Array(taken)]));
         }
     }
@@ -279,12 +292,16 @@ fn shift(keys: &mut dyn Keys, from: &Bytes, to: &Bytes, ends: (End, End)) -> Ans
         // It stays what it was, also if it had one element: an expiry holds on.
         let place = if ends.1 == End::Left { 0 } else { list.len() };
         list.writer(ground).insert(place, &moved)?;
+        ground.notify(Class::List, ends.1.push_event());
+        ground.notify(Class::List, ends.0.pop_event());
         return Ok(Reply::Bulk(moved));
     }
     let (entry, ground) = keys.open(to)?;
     let list = entry.make(Kind::List)?;
     let place = if ends.1 == End::Left { 0 } else { list.len() };
     list.writer(ground).insert(place, &moved)?;
+    ground.notify(Class::List, ends.1.push_event());
+    keys.open(from)?.1.notify(Class::List, ends.0.pop_event());
     Ok(Reply::Bulk(moved))
 }
 
@@ -315,6 +332,7 @@ fn lset(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let place = place_of(integer(&words[2])?, list.len());
     let place = place.ok_or_else(|| ReplyError::err("index out of range"))?;
     list.writer(ground).replace(place, &words[3])?;
+    ground.notify(Class::List, "lset");
     Ok(Reply::Ok)
 }
 
@@ -350,6 +368,7 @@ fn linsert(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         None => Ok(Reply::Integer(-1)),
         Some(place) => {
             list.writer(ground).insert(place + behind, &words[4])?;
+            ground.notify(Class::List, "linsert");
             Ok(count(list.len()))
         }
     }
@@ -366,6 +385,7 @@ fn lrem(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     for place in &found {
         list.writer(ground).take(*place, 1, &mut |_, _| {})?;
     }
+    ground.notify_of(found.len() as u64, Class::List, "lrem");
     Ok(count(found.len() as u64))
 }
 
@@ -374,6 +394,7 @@ fn ltrim(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let (entry, ground) = keys.open(&words[1])?;
     let Some(list) = entry.find(Kind::List)? else { return Ok(Reply::Ok) };
     let (from, left) = places(start, end, list.len());
+    ground.notify(Class::List, "ltrim");
     if left == 0 {
         entry.replace(None);
         return Ok(Reply::Ok);

@@ -3,6 +3,7 @@
 use super::arguments::{count, integer, is, paired, places, syntax};
 use super::scores::{SCORE_BYTES, Scored, Scores, order, scored, shown};
 use crate::kv::answer::{Answer, Fault};
+use crate::kv::events::Class;
 use crate::kv::keys::{Collection, Gathered, Keys, Kind, Value};
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
@@ -231,18 +232,24 @@ pub(super) fn zrangestore(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
             true
         })?;
     }
-    store(keys, &words[1], found)
+    store(keys, &words[1], found, "zrangestore")
 }
 
 /// Makes a sorted set of these members, each of which comes once.
-pub(super) fn store(keys: &mut dyn Keys, key: &Bytes, members: Vec<Scored>) -> Answer {
+pub(super) fn store(
+    keys: &mut dyn Keys,
+    key: &Bytes,
+    members: Vec<Scored>,
+    event: &'static str,
+) -> Answer {
     let (entry, ground) = keys.open(key)?;
     let mut held = Collection::new(Kind::SortedSet);
     let mut scores = Scores { held: &mut held, ground };
     for (member, score) in &members {
         scores.set(member, None, *score)?;
     }
-    entry.replace((!members.is_empty()).then(|| Value::Collection(Box::new(held))));
+    let value = (!members.is_empty()).then(|| Value::Collection(Box::new(held)));
+    entry.store(value, ground, (Class::SortedSet, event));
     Ok(count(members.len() as u64))
 }
 
@@ -266,25 +273,26 @@ pub(super) fn zlexcount(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     number_of(keys, words, By::Name)
 }
 
-fn remove(keys: &mut dyn Keys, words: &[Bytes], by: By) -> Answer {
+fn remove(keys: &mut dyn Keys, words: &[Bytes], by: By, event: &'static str) -> Answer {
     let range = between(words, by)?;
     let (entry, ground) = keys.open(&words[1])?;
     let Some(mut scores) = Scores::find(entry, ground)? else { return Ok(Reply::Integer(0)) };
     let (from, left) = range.places(&scores)?;
     if left > 0 {
         scores.take(from, left)?;
+        ground.notify(Class::SortedSet, event);
     }
     Ok(count(left))
 }
 
 pub(super) fn zremrangebyrank(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    remove(keys, words, By::Place)
+    remove(keys, words, By::Place, "zremrangebyrank")
 }
 
 pub(super) fn zremrangebyscore(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    remove(keys, words, By::Score)
+    remove(keys, words, By::Score, "zremrangebyscore")
 }
 
 pub(super) fn zremrangebylex(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    remove(keys, words, By::Name)
+    remove(keys, words, By::Name, "zremrangebylex")
 }

@@ -7,6 +7,7 @@ use super::arguments::{
 use super::walk::check_walk;
 use crate::chance::Chance;
 use crate::kv::answer::{Answer, Fault};
+use crate::kv::events::Class;
 use crate::kv::keys::{Collection, Gathered, Ground, Heap, Keys, Kind, Run, Value};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
@@ -81,6 +82,7 @@ fn sadd(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     for member in &words[2..] {
         added += u64::from(!set.set(&hashed(ground, member), &[])?);
     }
+    ground.notify_of(added, Class::Set, "sadd");
     Ok(count(added))
 }
 
@@ -91,6 +93,7 @@ fn srem(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     for member in &words[2..] {
         removed += u64::from(set.remove(&hashed(ground, member))?);
     }
+    ground.notify_of(removed, Class::Set, "srem");
     Ok(count(removed))
 }
 
@@ -165,6 +168,7 @@ fn spop(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     for place in places.into_iter().rev() {
         set.take(place, 1, &mut |key, _| taken.push(Reply::Bulk(key.slice(HASH_BYTES..))))?;
     }
+    ground.notify_of(taken.len() as u64, Class::Set, "spop");
     Ok(if wanted.is_some() { Reply::Set(taken) } else { taken.pop().unwrap_or(Reply::Nil) })
 }
 
@@ -181,10 +185,14 @@ fn smove(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     if !is_there || from == to {
         return Ok(Reply::flag(is_there));
     }
-    entry.make(Kind::Set)?.writer(ground).set(&hashed(ground, member), &[])?;
+    let was_there = entry.make(Kind::Set)?.writer(ground).set(&hashed(ground, member), &[])?;
     let (entry, ground) = keys.open(from)?;
     if let Some(set) = entry.find(Kind::Set)? {
         set.writer(ground).remove(&hashed(ground, member))?;
+    }
+    ground.notify(Class::Set, "srem");
+    if !was_there {
+        keys.open(to)?.1.notify(Class::Set, "sadd");
     }
     Ok(Reply::Integer(1))
 }
@@ -216,7 +224,7 @@ fn sdiff(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     show(keys, words, Combine::Diff)
 }
 
-fn store(keys: &mut dyn Keys, words: &[Bytes], how: Combine) -> Answer {
+fn store(keys: &mut dyn Keys, words: &[Bytes], how: Combine, event: &'static str) -> Answer {
     let mut members = Combined::new(keys, &words[2..], how)?;
     let mut set = Collection::new(Kind::Set);
     loop {
@@ -224,7 +232,8 @@ fn store(keys: &mut dyn Keys, words: &[Bytes], how: Combine) -> Answer {
         let (entry, ground) = keys.open(&words[1])?;
         if some.is_empty() {
             let length = set.len();
-            entry.replace((length > 0).then(|| Value::Collection(Box::new(set))));
+            let value = (length > 0).then(|| Value::Collection(Box::new(set)));
+            entry.store(value, ground, (Class::Set, event));
             return Ok(count(length));
         }
         let mut writer = set.writer(ground);
@@ -236,15 +245,15 @@ fn store(keys: &mut dyn Keys, words: &[Bytes], how: Combine) -> Answer {
 }
 
 fn sunionstore(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    store(keys, words, Combine::Union)
+    store(keys, words, Combine::Union, "sunionstore")
 }
 
 fn sinterstore(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    store(keys, words, Combine::Inter)
+    store(keys, words, Combine::Inter, "sinterstore")
 }
 
 fn sdiffstore(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    store(keys, words, Combine::Diff)
+    store(keys, words, Combine::Diff, "sdiffstore")
 }
 
 fn sintercard(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {

@@ -10,6 +10,7 @@ use super::ranges::{
 };
 use super::scores::{Scored, Scores, score_of, scored, shown};
 use crate::kv::answer::{Answer, Fault};
+use crate::kv::events::Class;
 use crate::kv::keys::{Gathered, Keys, Run};
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
@@ -213,6 +214,7 @@ fn zadd(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
             changed += 1;
         }
     }
+    ground.notify_of(changed, Class::SortedSet, if adds { "zincr" } else { "zadd" });
     Ok(if adds { last } else { count(if tells_changed { changed } else { added }) })
 }
 
@@ -272,6 +274,7 @@ fn zrem(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
                 removed += 1;
             }
         }
+        scores.ground.notify_of(removed, Class::SortedSet, "zrem");
         Ok(count(removed))
     })
 }
@@ -282,6 +285,7 @@ fn take(mut scores: Scores<'_>, highest: bool, wanted: u64) -> Result<Vec<Scored
     let from = if highest { scores.held.len() - wanted } else { 0 };
     check_taken(scores.held, scores.ground, from, wanted)?;
     let mut taken = scores.take(from, wanted)?;
+    scores.ground.notify_of(wanted, Class::SortedSet, if highest { "zpopmax" } else { "zpopmin" });
     if highest {
         taken.reverse();
     }

@@ -4,6 +4,7 @@ use super::arguments::{HASH_BYTES, count, hashed, integer, is, syntax};
 use super::scores::SCORE_BYTES;
 use crate::database::{split, stored};
 use crate::kv::answer::{Answer, Fault};
+use crate::kv::events::Class;
 use crate::kv::keys::{Collection, Gathered, Keys, Kind, Value};
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
@@ -234,6 +235,7 @@ fn store(keys: &mut dyn Keys, target: &Bytes, found: &[Option<Bytes>]) -> Answer
     for (at, value) in (0..).zip(found) {
         writer.insert(at, value.as_deref().unwrap_or_default())?;
     }
-    entry.replace((!found.is_empty()).then(|| Value::Collection(Box::new(list))));
+    let value = (!found.is_empty()).then(|| Value::Collection(Box::new(list)));
+    entry.store(value, ground, (Class::List, "sortstore"));
     Ok(count(found.len() as u64))
 }

@@ -5,6 +5,7 @@ use crate::actors::apply::ApplySink;
 use crate::actors::apply::command::Reply;
 use crate::actors::apply::machine::{Control, control, newest_rows, set_control};
 use crate::ids::{GroupId, Index};
+use crate::kv::Notices;
 use crate::net::message::Refusal;
 use crate::raft::Membership;
 use crate::rows::{RowGeneration, generation_prefix};
@@ -84,6 +85,10 @@ impl<S: ApplySink> Applier<S> {
         set_control(group, &hosted.control(), &mut self.overlay);
         self.overlay.end_step(group, installing.meta.index);
         self.touch(group);
+        if group != GroupId::CONFIG && self.sink.interest().changes {
+            let notices = Notices { all_changed: true, ..Notices::default() };
+            self.sink.notices(group, installing.meta.index, notices);
+        }
         self.after_freeze.push(AfterFreeze::Persist(Some(installing)));
     }
 }

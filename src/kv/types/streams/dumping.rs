@@ -123,7 +123,10 @@ impl Restored {
             }
             Part::Consumer(name, rdb::Consumer { seen, active }) => {
                 let group = self.group.ok_or(MISPLACED)?;
-                let Consumer { number, .. } = stream.see_consumer(group, &name)?;
+                let number = match stream.consumer(group, &name)? {
+                    Some(known) => known.number,
+                    None => stream.next_member()?,
+                };
                 stream.set_consumer(group, &name, Consumer { number, seen, active })?;
                 self.consumer = number;
             }

@@ -12,6 +12,7 @@
 use super::held::Stream;
 use super::id::{Id, id_of};
 use crate::kv::answer::{DamagedRow, Fault};
+use crate::kv::events::Class;
 use crate::kv::reply::ReplyError;
 use crate::kv::tree::{number, put_number};
 use bytes::Bytes;
@@ -178,7 +179,7 @@ impl Stream<'_> {
     }
 
     /// A number for a new group or consumer.
-    fn next_member(&mut self) -> Result<u32, Fault> {
+    pub(super) fn next_member(&mut self) -> Result<u32, Fault> {
         let mut history = self.held.history();
         history.members += 1;
         let refusal = || ReplyError::err("this stream has had too many groups and consumers");
@@ -248,7 +249,10 @@ impl Stream<'_> {
         let seen = self.ground.time().0;
         let consumer = match self.consumer(group, name)? {
             Some(known) => Consumer { seen, ..known },
-            None => Consumer { number: self.next_member()?, seen, active: None },
+            None => {
+                self.ground.notify(Class::Stream, "xgroup-createconsumer");
+                Consumer { number: self.next_member()?, seen, active: None }
+            }
         };
         self.set_consumer(group, name, consumer)?;
         Ok(consumer)
@@ -257,6 +261,7 @@ impl Stream<'_> {
     /// Forgets a consumer and what it has; how much that was.
     pub(super) fn drop_consumer(&mut self, group: Group, name: &[u8]) -> Result<u64, Fault> {
         let Some(consumer) = self.consumer(group, name)? else { return Ok(0) };
+        self.ground.notify(Class::Stream, "xgroup-delconsumer");
         let own = key(OWNED, &[group.number, consumer.number], &[]);
         let mut ids = Vec::new();
         self.each(&own, &[], &mut |id, _| {

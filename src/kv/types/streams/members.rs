@@ -5,6 +5,7 @@ use super::groups::Group;
 use super::held::Stream;
 use super::id::{parse, parse_any};
 use crate::kv::answer::{Answer, Fault};
+use crate::kv::events::Class;
 use crate::kv::keys::{Entry, Ground, Keys, Kind};
 use crate::kv::reply::{Reply, ReplyError};
 use bytes::Bytes;
@@ -66,6 +67,7 @@ pub(super) fn create(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     }
     let last = wanted.unwrap_or_else(|| stream.held.history().last);
     stream.add_group(name, last, read)?;
+    ground.notify(Class::Stream, "xgroup-create");
     Ok(Reply::Ok)
 }
 
@@ -79,6 +81,7 @@ pub(super) fn set_id(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let wanted = wanted.transpose()?;
     let last = wanted.unwrap_or_else(|| stream.held.history().last);
     stream.set_group(name, Group { last, read, ..group })?;
+    ground.notify(Class::Stream, "xgroup-setid");
     Ok(Reply::Ok)
 }
 
@@ -88,6 +91,7 @@ pub(super) fn destroy(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let found = stream.group(&words[3])?;
     if let Some(group) = found {
         stream.drop_group(&words[3], group)?;
+        ground.notify(Class::Stream, "xgroup-destroy");
     }
     Ok(Reply::flag(found.is_some()))
 }

@@ -4,6 +4,7 @@ use super::super::arguments::{arity, count, integer, is, look, natural, syntax};
 use super::held::{Span, Stream, Trim, Until};
 use super::id::{Wanted, end, parse, parse_all, shown, start};
 use crate::kv::answer::{Answer, Fault};
+use crate::kv::events::Class;
 use crate::kv::keys::{Keys, Kind};
 use crate::kv::reply::{Reply, ReplyError};
 use bytes::Bytes;
@@ -106,8 +107,9 @@ pub(super) fn xadd(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let id = wanted.after(last, ground.time().0)?;
     let mut stream = Stream::make(entry, ground)?;
     stream.add(id, fields)?;
+    ground.notify(Class::Stream, "xadd");
     if let Some(trim) = options.trim {
-        stream.trim(trim)?;
+        ground.notify_of(stream.trim(trim)?, Class::Stream, "xtrim");
     }
     Ok(shown(id))
 }
@@ -118,7 +120,9 @@ pub(super) fn xtrim(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     };
     let (entry, ground) = keys.open(&words[1])?;
     let stream = Stream::find(entry, ground)?;
-    Ok(count(stream.map_or(Ok(0), |mut stream| stream.trim(trim))?))
+    let trimmed = stream.map_or(Ok(0), |mut stream| stream.trim(trim))?;
+    ground.notify_of(trimmed, Class::Stream, "xtrim");
+    Ok(count(trimmed))
 }
 
 pub(super) fn xdel(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
@@ -129,6 +133,7 @@ pub(super) fn xdel(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     for id in ids? {
         deleted += u64::from(stream.delete(id)?);
     }
+    ground.notify_of(deleted, Class::Stream, "xdel");
     Ok(count(deleted))
 }
 
@@ -210,5 +215,6 @@ pub(super) fn xsetid(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     history.added = added.unwrap_or(history.added);
     history.deleted = if deleted > 0 { deleted } else { history.deleted };
     stream.held.set_history(history);
+    ground.notify(Class::Stream, "xsetid");
     Ok(Reply::Ok)
 }

@@ -1,0 +1,93 @@
+//! Notes what happens to keys, as far as anybody is interested. Replicas differ in that, so no
+//! reply and no row may depend on it.
+
+use crate::kv::events::{Class, Interest, KeyEvent, Notices};
+use bytes::Bytes;
+use std::cell::{Cell, RefCell};
+
+/// Bytes that are noted until they are taken. Further events are lost, and all keys count as changed.
+const NOTED_BYTES_MAX: usize = 32 * 1024 * 1024;
+
+/// Whether a key is there, as far as listeners have heard.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Presence {
+    There,
+    Absent,
+    /// Its time has come, and they have not heard of that yet.
+    Expired,
+}
+
+/// See the module's first lines.
+#[derive(Debug, Default)]
+pub(super) struct Journal {
+    pub(super) interest: Interest,
+    notices: RefCell<Notices>,
+    bytes: Cell<usize>,
+}
+
+impl Journal {
+    /// Whether anything but counts is noted.
+    pub(super) fn is_on(&self) -> bool {
+        self.interest != Interest::default()
+    }
+
+    /// A key has changed.
+    pub(super) fn changed(&self, class: Class, name: &'static str, key: &[u8]) {
+        if self.interest.changes {
+            match self.kept(key) {
+                Some(key) => self.notices.borrow_mut().changed.push(key),
+                None => self.all_changed(),
+            }
+        }
+        self.event(class, name, key);
+    }
+
+    /// An event that is no change of its own.
+    pub(super) fn event(&self, class: Class, name: &'static str, key: &[u8]) {
+        if self.interest.events.sends(class)
+            && let Some(key) = self.kept(key)
+        {
+            self.notices.borrow_mut().events.push(KeyEvent { name, key });
+        }
+    }
+
+    pub(super) fn all_changed(&self) {
+        self.notices.borrow_mut().all_changed |= self.interest.changes;
+    }
+
+    /// What comes before the event of a write: an earlier value has expired, the key is new.
+    pub(super) fn written(&self, key: &[u8], before: Presence, is_there: bool) {
+        if before == Presence::Expired {
+            self.expired(key);
+        }
+        if is_there && before != Presence::There {
+            self.event(Class::New, "new", key);
+        }
+    }
+
+    pub(super) fn expired(&self, key: &[u8]) {
+        self.notices.borrow_mut().expired += 1;
+        self.changed(Class::Expired, "expired", key);
+    }
+
+    /// A read has looked for a key.
+    pub(super) fn looked(&self, key: &[u8], is_found: bool) {
+        if is_found {
+            self.notices.borrow_mut().hits += 1;
+        } else {
+            self.notices.borrow_mut().misses += 1;
+            self.event(Class::Miss, "keymiss", key);
+        }
+    }
+
+    pub(super) fn take(&self) -> Notices {
+        self.bytes.set(0);
+        self.notices.take()
+    }
+
+    /// A copy of a key, if there is room for it.
+    fn kept(&self, key: &[u8]) -> Option<Bytes> {
+        self.bytes.set(self.bytes.get().saturating_add(key.len() + size_of::<KeyEvent>()));
+        (self.bytes.get() <= NOTED_BYTES_MAX).then(|| Bytes::copy_from_slice(key))
+    }
+}
