@@ -317,6 +317,8 @@ const SCRIPTS_LEVEL: u32 = 4;
 const FLOW_LEVEL: u32 = 5;
 /// The first feature level at which values are dumped and backed up.
 const DUMPS_LEVEL: u32 = 6;
+/// The first feature level with functions, users, and all of OBJECT.
+const FUNCTIONS_LEVEL: u32 = 7;
 
 /// What may be asked of a key besides its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -325,6 +327,12 @@ pub enum Describe {
     Encoding,
     /// MEMORY USAGE: bytes of key, value and row.
     Memory,
+    /// OBJECT REFCOUNT.
+    References,
+    /// OBJECT IDLETIME.
+    IdleTime,
+    /// OBJECT FREQ.
+    Frequency,
 }
 
 /// Where each command has its keys, for those who read them and for those who change them.
@@ -420,6 +428,8 @@ impl Command {
             Self::Watch { .. } => level >= TYPES_LEVEL,
             Self::Compare { .. } => level >= FLOW_LEVEL,
             Self::Save { .. } => level >= DUMPS_LEVEL,
+            Self::Describe { what: Describe::Encoding | Describe::Memory, .. } => true,
+            Self::Describe { .. } => level >= FUNCTIONS_LEVEL,
             _ => true,
         }
     }

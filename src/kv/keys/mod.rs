@@ -3,6 +3,7 @@
 //! anything.
 
 mod collection;
+mod text;
 
 use crate::kv::answer::{Answer, DamagedRow, Fault};
 use crate::kv::events::Class;
@@ -12,6 +13,7 @@ use crate::kv::tree::Nodes;
 use crate::time::UnixMillis;
 use bytes::Bytes;
 pub(in crate::kv) use collection::{Collection, Head, Kind};
+pub(in crate::kv) use text::{Text, WHOLE_BYTES_MAX, length_of, overwrite};
 
 /// Carries a command out: its words, the name first.
 pub(in crate::kv) type Run = fn(&mut dyn Keys, &[Bytes]) -> Answer;
@@ -45,6 +47,9 @@ pub(in crate::kv) trait Ground: Nodes {
     /// Counts work that neither words nor replies tell of, in steps as scripts take them.
     fn works(&self, steps: u64);
 
+    /// Counts bytes by which a value has grown, and that the words do not tell of.
+    fn grew(&self, bytes: usize);
+
     /// The feature level by which this is carried out.
     fn level(&self) -> u32;
 
@@ -76,6 +81,16 @@ pub(in crate::kv) struct Entry {
 pub(in crate::kv) enum Value {
     Text(Bytes),
     Collection(Box<Collection>),
+}
+
+impl Value {
+    /// The string that it is, if it is one.
+    pub(in crate::kv) fn text<'a>(&'a self, nodes: &'a dyn Nodes) -> Option<Text<'a>> {
+        match self {
+            Self::Text(text) => Some(Text::Whole(text)),
+            Self::Collection(held) => (held.kind() == Kind::Text).then(|| Text::Parts(held, nodes)),
+        }
+    }
 }
 
 impl Entry {
@@ -143,6 +158,59 @@ impl Entry {
     /// It expires then, which is later than now. Its value is a new one.
     pub(in crate::kv) fn expire(&mut self, deadline: UnixMillis) {
         self.deadline = Some(deadline);
+    }
+
+    /// Its string; an empty one if the key is not there.
+    pub(in crate::kv) fn text<'a>(&'a self, nodes: &'a dyn Nodes) -> Result<Text<'a>, Fault> {
+        static EMPTY: Bytes = Bytes::new();
+        let text = self.value().map_or(Some(Text::Whole(&EMPTY)), |value| value.text(nodes));
+        Ok(text.ok_or_else(ReplyError::wrong_type)?)
+    }
+
+    /// Gives it another string in place of the one that it has, if any. An expiry stays.
+    pub(in crate::kv) fn set_text(
+        &mut self,
+        ground: &dyn Ground,
+        text: Vec<u8>,
+    ) -> Result<(), Fault> {
+        self.prepare_text(ground, text.len())?;
+        (self.value, self.replaced) = (Some(Value::Text(text.into())), true);
+        Ok(())
+    }
+
+    /// Puts bytes at a place of its string, with zeros between the end and there.
+    pub(in crate::kv) fn overwrite(
+        &mut self,
+        ground: &dyn Ground,
+        at: usize,
+        bytes: &[u8],
+    ) -> Result<(), Fault> {
+        let end = at + bytes.len();
+        self.prepare_text(ground, end)?;
+        let mut whole = match &mut self.value {
+            Some(Value::Collection(parts)) => return overwrite(parts, ground, at, bytes),
+            Some(Value::Text(text)) => Vec::from(std::mem::take(text)),
+            None => Vec::new(),
+        };
+        whole.resize(whole.len().max(end), 0);
+        whole[at..end].copy_from_slice(bytes);
+        // If it is a long one now, it is cut into parts when it is stored.
+        (self.value, self.replaced) = (Some(Value::Text(whole.into())), true);
+        Ok(())
+    }
+
+    /// Its string is about to have so many bytes, or more if it has them already.
+    fn prepare_text(&mut self, ground: &dyn Ground, bytes: usize) -> Result<(), Fault> {
+        let (before, limit) = (self.text(ground)?.len(), ground.text_bytes_max());
+        if bytes as u64 > limit {
+            return Err(ReplyError::value_too_large(limit).into());
+        }
+        ground.grew(bytes.saturating_sub(before));
+        if self.value().is_none() {
+            // Nothing stays of a collection that was emptied.
+            (self.value, self.deadline) = (None, None);
+        }
+        Ok(())
     }
 
     /// Its collection, if it has one of this kind.

@@ -48,6 +48,7 @@ struct Here<'a, R> {
     /// The key's data row, if anybody listens to events.
     row: Option<Vec<u8>>,
     events: RefCell<Vec<RowEvent>>,
+    grown: Cell<usize>,
 }
 
 /// Steps of a script for which a node is read and gone through.
@@ -83,6 +84,10 @@ impl<R: Rows> Ground for Here<'_, R> {
 
     fn works(&self, steps: u64) {
         self.work.set(self.work.get().saturating_add(steps));
+    }
+
+    fn grew(&self, bytes: usize) {
+        self.grown.set(self.grown.get() + bytes);
     }
 
     fn level(&self) -> u32 {
@@ -123,8 +128,11 @@ impl<R: Rows> Keys for Draft<'_, R> {
     }
 }
 
-fn entry_of(held: Held, nodes: &dyn Nodes) -> Result<Entry, Fault> {
-    if let Some(text) = texts::whole(&held, nodes)? {
+fn entry_of(held: Held, ground: &dyn Ground) -> Result<Entry, Fault> {
+    // Entries of older clusters read all parts of a long string, and their scripts pay for that.
+    if ground.level() < 7
+        && let Some(text) = texts::whole(&held, ground)?
+    {
         return Ok(Entry::new(Value::Text(text), held.deadline));
     }
     let value = match held.collection()? {
@@ -152,6 +160,7 @@ impl Machine {
         let run = words.spec().run.expect("it has been looked up for that");
         let reply = run(&mut draft, words.as_slice())?;
         draft.desk.events = draft.ground.events.take();
+        draft.desk.bytes += draft.ground.grown.get();
         // Clients know their keys without the mark of a database.
         let is_marked = || words.keys().next().is_some_and(|key| database::split(key).0 > 0);
         Ok(if words.names_keys() && is_marked() { reply.with_shown_keys() } else { reply })
@@ -193,6 +202,7 @@ impl Machine {
             outlet,
             row: None,
             events: RefCell::default(),
+            grown: Cell::new(0),
         }
     }
 

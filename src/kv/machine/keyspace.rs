@@ -139,26 +139,29 @@ impl Machine {
 
     pub(super) fn describe(&self, rows: &impl Rows, key: &Bytes, what: Describe) -> Answer {
         let Some(held) = self.find(rows, key)?.live else { return Ok(Reply::Nil) };
-        if held.is_collection {
-            let all = held.collection()?.ok_or(DamagedRow("collections"))?;
-            return Ok(match what {
-                Describe::Encoding => Reply::text(all.encoding()),
-                Describe::Memory => {
-                    let bytes = row_overhead(held.deadline) + key.len() + held.value.len();
-                    Reply::Integer(
-                        i64::try_from(bytes as u64 + all.trunk().bytes).unwrap_or(i64::MAX),
-                    )
-                }
-            });
-        }
-        Ok(match what {
-            Describe::Encoding if number::integer(&held.value).is_some() => Reply::text("int"),
-            Describe::Encoding if held.value.len() <= EMBSTR_BYTES_MAX => Reply::text("embstr"),
-            Describe::Encoding => Reply::text("raw"),
+        // To remember the use of a key, every read would have to be a write.
+        let untracked = |text| Err(ReplyError::err(text).into());
+        match what {
+            Describe::Encoding => Ok(Reply::text(encoding(&held)?)),
             Describe::Memory => {
-                let bytes = row_overhead(held.deadline) + key.len() + held.value.len();
-                Reply::Integer(i64::try_from(bytes).expect("an allocation is below 2^63 bytes"))
+                let bytes = (row_overhead(held.deadline) + key.len()) as u64 + held.bytes()?;
+                Ok(Reply::Integer(i64::try_from(bytes).unwrap_or(i64::MAX)))
             }
-        })
+            // No two keys share a value.
+            Describe::References => Ok(Reply::Integer(1)),
+            Describe::IdleTime => untracked("Keys are never evicted, idle time not tracked."),
+            Describe::Frequency => {
+                untracked("An LFU maxmemory policy is not selected, access frequency not tracked.")
+            }
+        }
     }
+}
+
+fn encoding(held: &Held) -> Result<&'static str, DamagedRow> {
+    Ok(match held.collection()? {
+        Some(collection) => collection.encoding(),
+        None if number::integer(&held.value).is_some() => "int",
+        None if held.value.len() <= EMBSTR_BYTES_MAX => "embstr",
+        None => "raw",
+    })
 }

@@ -9,17 +9,12 @@ use super::layout::{Held, Layout};
 use super::slot::Slot;
 use super::state::Machine;
 use crate::ids::{Bucket, Epoch};
-use crate::kv::keys::{Collection, Kind};
+use crate::kv::keys::{Collection, Kind, Text, length_of, overwrite};
 use crate::kv::reply::Reply;
 use crate::kv::tree::Nodes;
 use crate::rows::Rows;
 use crate::time::UnixMillis;
 use bytes::Bytes;
-
-/// A text of more bytes is kept in parts …
-pub(super) const WHOLE_BYTES_MAX: usize = 64 * 1024;
-/// … of so many, the last one excepted.
-const PART_BYTES: usize = 16 * 1024;
 
 /// Parts as they are stored.
 struct Stored<'a, R> {
@@ -39,61 +34,10 @@ fn long(held: &Held) -> Result<Option<Collection>, DamagedRow> {
     Ok(held.collection()?.filter(|held| held.kind() == Kind::Text))
 }
 
-/// The bytes from one place up to another.
-fn read(text: &Collection, nodes: &dyn Nodes, from: usize, to: usize) -> Result<Bytes, Fault> {
-    let mut found = Vec::with_capacity(to - from);
-    let mut at = from / PART_BYTES * PART_BYTES;
-    text.reader(nodes).walk((from / PART_BYTES) as u64, false, &mut |part| {
-        let end = at + part.value.len();
-        let wanted = from.clamp(at, end) - at..to.clamp(at, end) - at;
-        found.extend_from_slice(&part.value[wanted]);
-        at = end;
-        at < to
-    })?;
-    if found.len() == to - from { Ok(found.into()) } else { Err(DamagedRow("texts").into()) }
-}
-
-fn length_of(text: &Collection) -> usize {
-    usize::try_from(text.history().added).unwrap_or(usize::MAX)
-}
-
 /// All of a text that is kept in parts; `None` if it is something else.
 pub(super) fn whole(held: &Held, nodes: &dyn Nodes) -> Result<Option<Bytes>, Fault> {
     let Some(text) = long(held)? else { return Ok(None) };
-    read(&text, nodes, 0, length_of(&text)).map(Some)
-}
-
-/// Puts bytes at a place, with zeros between the end and there.
-fn overwrite(
-    text: &mut Collection,
-    nodes: &dyn Nodes,
-    offset: usize,
-    value: &[u8],
-) -> Result<(), Fault> {
-    let (length, end) = (length_of(text), offset + value.len());
-    for at in offset.min(length) / PART_BYTES..end.div_ceil(PART_BYTES) {
-        let start = at * PART_BYTES;
-        let mut part = match length.saturating_sub(start).min(PART_BYTES) {
-            0 => Vec::new(),
-            there => read(text, nodes, start, start + there)?.to_vec(),
-        };
-        let is_new = part.is_empty();
-        part.resize(part.len().max(end.min(start + PART_BYTES) - start), 0);
-        let (from, to) = (offset.max(start), end.min(start + PART_BYTES));
-        if from < to {
-            part[from - start..to - start].copy_from_slice(&value[from - offset..to - offset]);
-        }
-        let mut parts = text.writer(nodes);
-        if is_new {
-            parts.insert(at as u64, &part)?;
-        } else {
-            parts.replace(at as u64, &part)?;
-        }
-    }
-    let mut history = text.history();
-    history.added = length.max(end) as u64;
-    text.set_history(history);
-    Ok(())
+    Text::Parts(&text, nodes).whole().map(Some)
 }
 
 impl Machine {
@@ -129,7 +73,7 @@ impl Machine {
         let held = slot.live.as_ref().ok_or(DamagedRow("texts"))?;
         let text = long(held)?.ok_or(DamagedRow("texts"))?;
         Budget::default().check_reply(to - from)?;
-        read(&text, &self.parts(rows, slot.bucket()), from, to).map(Reply::Bulk)
+        Text::Parts(&text, &self.parts(rows, slot.bucket())).read(from..to).map(Reply::Bulk)
     }
 
     /// Puts bytes at a place of such a text.

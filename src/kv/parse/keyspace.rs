@@ -37,12 +37,16 @@ pub(super) fn parse(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
             Command::Rename { from: key(from)?, to: key(to)?, if_absent: true }
         }
         (Name::Copy, [_, from, to, options @ ..]) => return copy(from, to, options),
-        (Name::Object, [_, word, rest @ ..]) => match rest {
-            [name] if is(word, "encoding") => {
-                Command::Describe { key: key(name)?, what: Describe::Encoding }
-            }
-            _ => return Ok(Parsed::Answer(help(found.command))),
-        },
+        (Name::Object, [_, _, name]) => {
+            let what = match found.spec().name {
+                "refcount" => Describe::References,
+                "idletime" => Describe::IdleTime,
+                "freq" => Describe::Frequency,
+                _ => Describe::Encoding,
+            };
+            Command::Describe { key: key(name)?, what }
+        }
+        (Name::Object, _) => return Ok(Parsed::Answer(help(found.command))),
         (Name::DbSize, _) => return Ok(Parsed::Cluster(ClusterWide::DbSize)),
         (Name::RandomKey, _) => return Ok(Parsed::Cluster(ClusterWide::RandomKey)),
         (Name::Keys, [_, pattern]) => {

@@ -20,12 +20,18 @@ const fn generic(id: Name, name: &'static str, arity: i8, flags: u32) -> Spec {
     Spec::new(id, name, arity, flags).of("generic", KEYSPACE)
 }
 
+const fn object(name: &'static str) -> Spec {
+    const KEY: &[KeySpec] = &[key(2, &["RO"])];
+    generic(Name::Object, name, 3, READONLY).keys(KEY).tips(&["nondeterministic_output"])
+}
+
 #[rustfmt::skip]
 const OBJECT: &[Spec] = &[
-    generic(Name::Object, "encoding", 3, READONLY).keys(&[key(2, &["RO"])])
-        .tips(&["nondeterministic_output"])
-        .since("2.2.3", "How Redis would hold the value in memory."),
+    object("encoding").since("2.2.3", "How Redis would hold the value in memory."),
+    object("freq").since("4.0.0", "Refused: how often a key is used is not tracked."),
     generic(Name::Object, "help", 2, LOADING | STALE).since("6.2.0", "Lists the subcommands."),
+    object("idletime").since("2.2.3", "Refused: when a key was used is not tracked."),
+    object("refcount").since("2.2.3", "How many keys share the value: one."),
 ];
 
 #[rustfmt::skip]

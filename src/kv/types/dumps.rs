@@ -5,9 +5,9 @@ use super::out::Out;
 use super::scores::{SCORE_BYTES, Scores, score_of};
 use super::streams::{Restored, dump_stream};
 use super::walk::kept_max;
-use crate::kv::answer::{Answer, DamagedRow, Fault};
+use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
-use crate::kv::keys::{Entry, Ground, Keys, Kind, Value};
+use crate::kv::keys::{Entry, Ground, Keys, Kind, Text, Value};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
 use crate::rdb::{self, Part, RdbError};
@@ -59,8 +59,7 @@ pub(in crate::kv) fn write(
     let kind = held.kind();
     match kind {
         Kind::Stream => return dump_stream(held, ground, out),
-        // They are put together where keys are opened.
-        Kind::Text => return Err(DamagedRow("texts").into()),
+        Kind::Text => return Text::Parts(held, ground).whole().map(|text| out.writer.text(&text)),
         Kind::Hash | Kind::List | Kind::Set | Kind::SortedSet => {}
     }
     out.writer.number(held.len());

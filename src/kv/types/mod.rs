@@ -3,10 +3,14 @@
 
 mod algebra;
 mod arguments;
+mod bitfields;
 mod bits;
 mod combined;
 mod dumps;
+mod geo;
 mod hashes;
+mod hyperloglog;
+mod lcs;
 mod lists;
 mod out;
 mod ranges;
@@ -20,7 +24,10 @@ mod walk;
 pub(in crate::kv) use arguments::patience;
 pub(in crate::kv) use bits::COMMANDS as BITS;
 pub(in crate::kv) use dumps::{COMMANDS as DUMPS, kind_of, postpone_restored, write};
+pub(in crate::kv) use geo::COMMANDS as GEO;
 pub(in crate::kv) use hashes::COMMANDS as HASHES;
+pub(in crate::kv) use hyperloglog::COMMANDS as HYPERLOGLOG;
+pub(in crate::kv) use lcs::COMMANDS as LCS;
 pub(in crate::kv) use lists::COMMANDS as LISTS;
 pub(in crate::kv) use out::Out;
 pub(in crate::kv) use sets::COMMANDS as SETS;

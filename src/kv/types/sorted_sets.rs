@@ -161,7 +161,7 @@ fn float(word: &[u8]) -> Result<f64, Fault> {
     Ok(number::float(word).ok_or_else(ReplyError::not_a_float)?)
 }
 
-fn zadd(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
+pub(super) fn zadd(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let (mut condition, mut tells_changed, mut adds) = (Condition::default(), false, false);
     let is_option = |word: &&Bytes| {
         ["NX", "XX", "GT", "LT", "CH", "INCR"].iter().any(|option| is(word, option))

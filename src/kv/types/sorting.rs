@@ -5,7 +5,7 @@ use super::scores::SCORE_BYTES;
 use crate::database::{split, stored};
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
-use crate::kv::keys::{Collection, Gathered, Keys, Kind, Value};
+use crate::kv::keys::{Collection, Gathered, Keys, Kind, Text, Value};
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
@@ -220,7 +220,7 @@ fn looked_up(
         opened => opened?,
     };
     match (entry.value(), field) {
-        (Some(Value::Text(text)), None) => Ok(Some(text.clone())),
+        (Some(value), None) => value.text(ground).map(Text::whole).transpose(),
         (Some(Value::Collection(held)), Some(field)) if held.kind() == Kind::Hash => {
             held.reader(ground).get(&hashed(ground, field))
         }
