@@ -4,8 +4,10 @@
 //! All keys of one command belong to one group. Variants and fields are only ever appended: a variant's
 //! position is its name in the log and on the wire.
 
+use super::acl::Rights;
 use super::eval::{Eval, ScriptCommand};
 use super::flow::BRIEF_BYTES_MAX;
+use super::functions::FunctionCommand;
 use super::spec::flag;
 use super::whole::ClusterWide;
 use super::words::Words;
@@ -305,6 +307,16 @@ pub enum Command {
         /// The node.
         node: NodeId,
     },
+    /// FCALL and `FCALL_RO`: the function takes the place of the script. From feature level 7 on.
+    Call {
+        function: Bytes,
+        eval: Box<Eval>,
+    },
+    /// A command of a user, of which only the group can tell what it touches. From feature level 7 on.
+    Limited {
+        rights: Box<Rights>,
+        command: Box<Command>,
+    },
 }
 
 /// The feature level from which on all nodes know [`Command::IncrByDecimal`].
@@ -368,7 +380,8 @@ macro_rules! any_key {
                 pairs.$iter().any(|(key, _)| $is_wanted(key))
             }
             Self::Words(words) | Self::Within { words, .. } => words.$any_key(&mut *$is_wanted),
-            Self::Eval(eval) => eval.keys.$iter().any(&mut *$is_wanted),
+            Self::Eval(eval) | Self::Call { eval, .. } => eval.keys.$iter().any(&mut *$is_wanted),
+            Self::Limited { command, .. } => command.$any_key(&mut *$is_wanted),
             Self::Together { watched, commands } => {
                 watched.$iter().any(|(key, _)| $is_wanted(key))
                     || commands.$iter().any(|command| command.$any_key(&mut *$is_wanted))
@@ -413,6 +426,9 @@ impl Command {
     #[must_use]
     pub fn is_known(&self, level: u32) -> bool {
         match self {
+            Self::Call { .. } | Self::Limited { .. } | Self::Script(ScriptCommand::Function(_)) => {
+                level >= FUNCTIONS_LEVEL
+            }
             Self::Eval(_)
             | Self::Script(_)
             | Self::Whole { .. }
@@ -454,6 +470,23 @@ impl Command {
         }
     }
 
+    /// The same within a user's rights, where its words do not tell what it touches. It has to be in
+    /// its database already.
+    #[must_use]
+    pub fn limited(self, rights: &Rights) -> Self {
+        match self {
+            Self::Eval(_) | Self::Call { .. } | Self::Whole { .. } => {
+                Self::Limited { rights: Box::new(rights.clone()), command: Box::new(self) }
+            }
+            Self::Together { watched, commands } => {
+                let commands =
+                    commands.into_iter().map(|command| command.limited(rights)).collect();
+                Self::Together { watched, commands }
+            }
+            command => command,
+        }
+    }
+
     /// Gives it numbers if it leaves something to chance.
     pub fn draw(&mut self, random: &mut dyn FnMut() -> u64) {
         match self {
@@ -461,7 +494,8 @@ impl Command {
             Self::Together { commands, .. } => {
                 commands.iter_mut().for_each(|command| command.draw(random));
             }
-            Self::Eval(eval) => eval.random = random(),
+            Self::Eval(eval) | Self::Call { eval, .. } => eval.random = random(),
+            Self::Limited { command, .. } => command.draw(random),
             Self::Whole { random: drawn, .. } | Self::RandomKeyOf { random: drawn, .. } => {
                 *drawn = random();
             }
@@ -471,7 +505,7 @@ impl Command {
 
     /// Makes it one on the same keys of another database than 0.
     pub fn place_in(&mut self, database: u8) {
-        if let Self::Eval(eval) = self {
+        if let Self::Eval(eval) | Self::Call { eval, .. } = self {
             eval.database = database;
         }
         if database > 0 {
@@ -514,7 +548,9 @@ impl Command {
             | Self::Watch { .. }
             | Self::Flush => true,
             Self::GetEx { expiry, .. } => *expiry != GetExpiry::Keep,
-            Self::Eval(eval) => !eval.is_read_only,
+            Self::Eval(eval) | Self::Call { eval, .. } => !eval.is_read_only,
+            Self::Limited { command, .. } => command.is_write(),
+            Self::Script(ScriptCommand::Function(command)) => command.is_write(),
             Self::Script(command) => !matches!(command, ScriptCommand::Exists(_)),
             Self::Whole { what, .. } => {
                 matches!(what, ClusterWide::FlushAll | ClusterWide::FlushDatabase)
@@ -548,6 +584,7 @@ impl Command {
     pub fn grows(&self) -> bool {
         match self {
             Self::Words(words) => return words.spec().is(flag::DENYOOM),
+            Self::Limited { command, .. } => return command.grows(),
             Self::Together { commands, .. } => return commands.iter().any(Self::grows),
             _ => {}
         }
@@ -573,8 +610,10 @@ impl Command {
     pub fn bucket(&self) -> Option<Bucket> {
         match self {
             Self::CountKeys { bucket } | Self::KeysInBucket { bucket, .. } => Some(*bucket),
+            Self::Limited { command, .. } => command.bucket(),
+            Self::Script(ScriptCommand::Function(command)) => Some(command.bucket()),
             // Without a key they are anybody's who has the first bucket.
-            Self::Eval(_) | Self::Whole { .. } | Self::Together { .. } => {
+            Self::Eval(_) | Self::Call { .. } | Self::Whole { .. } | Self::Together { .. } => {
                 Some(self.first_key().map_or(Bucket(0), |key| bucket_of(key)))
             }
             _ => self.first_key().map(|key| bucket_of(key)),
@@ -616,7 +655,8 @@ impl Command {
     pub fn has_several_keys(&self) -> bool {
         match self {
             Self::Words(words) | Self::Within { words, .. } => words.keys().nth(1).is_some(),
-            Self::Eval(eval) => eval.keys.len() > 1,
+            Self::Eval(eval) | Self::Call { eval, .. } => eval.keys.len() > 1,
+            Self::Limited { command, .. } => command.has_several_keys(),
             Self::Rename { .. }
             | Self::Copy { .. }
             | Self::MSetNx { .. }
@@ -650,6 +690,9 @@ impl Command {
             Self::Scan(page) => page.pattern.as_ref().map_or(0, Bytes::len),
             Self::Words(words) | Self::Within { words, .. } => words.bytes(),
             Self::Eval(eval) => eval.bytes(),
+            Self::Call { function, eval } => function.len() + eval.bytes(),
+            Self::Limited { rights, command } => rights.bytes() + command.bytes(),
+            Self::Script(ScriptCommand::Function(command)) => command.bytes(),
             Self::Script(ScriptCommand::Load(text)) => text.len(),
             Self::Script(ScriptCommand::Exists(names)) => names.len() * 20,
             Self::Whole { what: ClusterWide::Keys { pattern }, .. } => pattern.len(),
@@ -660,6 +703,12 @@ impl Command {
             }
             _ => self.first_key().map_or(0, Bytes::len),
         }
+    }
+}
+
+impl From<FunctionCommand> for Command {
+    fn from(command: FunctionCommand) -> Self {
+        Self::Script(ScriptCommand::Function(Box::new(command)))
     }
 }
 

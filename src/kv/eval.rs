@@ -1,5 +1,6 @@
 //! A script as it travels and stands in the log.
 
+use super::functions::FunctionCommand;
 use super::reply::ReplyError;
 use crate::lua::Script;
 use bytes::Bytes;
@@ -70,6 +71,8 @@ pub enum ScriptCommand {
     Exists(Vec<Digest>),
     /// Forgets all.
     Flush,
+    /// FUNCTION. From feature level 7 on.
+    Function(Box<FunctionCommand>),
 }
 
 /// A script that can run.
@@ -79,14 +82,17 @@ pub struct Prepared {
     pub(in crate::kv) script: Script,
     /// Its first line says so.
     pub(in crate::kv) is_read_only: bool,
+    /// It is a library, of which this function is called.
+    pub(in crate::kv) function: Option<Bytes>,
 }
 
 /// Begins a first line that says something about the script.
 const SHEBANG: &[u8] = b"#!";
 const ENGINE: &str = "#!lua";
 /// What that line may say; only the first concerns us.
-const FLAGS: [&str; 5] =
-    ["no-writes", "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
+pub(in crate::kv) const FLAGS: [&str; 5] =
+    [NO_WRITES, "allow-oom", "allow-stale", "no-cluster", "allow-cross-slot-keys"];
+pub(in crate::kv) const NO_WRITES: &str = "no-writes";
 
 impl Prepared {
     /// Reads a script.
@@ -110,7 +116,7 @@ impl Prepared {
             let text = format!("Error compiling script (new function): user_script:{wrong}");
             ReplyError::err(text)
         })?;
-        Ok(Self { script, is_read_only })
+        Ok(Self { script, is_read_only, function: None })
     }
 }
 
@@ -130,7 +136,7 @@ fn flags(line: &str) -> Result<bool, ReplyError> {
             if !FLAGS.contains(&flag) {
                 return Err(ReplyError::err(format!("Unexpected flag in script shebang: {flag}")));
             }
-            is_read_only |= flag == FLAGS[0];
+            is_read_only |= flag == NO_WRITES;
         }
     }
     Ok(is_read_only)

@@ -16,6 +16,7 @@ mod entry;
 mod eval;
 mod events;
 pub mod flow;
+pub mod functions;
 pub mod glob;
 mod hash;
 mod keys;

@@ -37,6 +37,7 @@ pub use value::{
 pub use vm::Host;
 
 use bytes::Bytes;
+use std::rc::Rc;
 use std::sync::Arc;
 use value::{Body, Code};
 
@@ -70,32 +71,65 @@ impl Script {
         run: &Run<'_>,
         finish: impl FnOnce(Result<&Value, Trouble>) -> T,
     ) -> T {
-        let meter = Meter::new(run.limits, run.seed);
-        let mut vm = match vm::Vm::new(host, meter, run.name, run.seed) {
-            Ok(vm) => vm,
-            Err(trouble) => return finish(Err(trouble)),
-        };
-        // What it returned falls apart with the machine.
-        match self.results(&mut vm, run) {
-            Ok(results) => finish(Ok(results.first().unwrap_or(&Value::Nil))),
-            Err(trouble) => finish(Err(trouble)),
-        }
+        within(host, run, finish, |vm| {
+            for (name, words) in run.lists {
+                vm.globals().set_name(name, list(vm.meter(), words)?)?;
+            }
+            self.results(vm)
+        })
     }
 
-    fn results(&self, vm: &mut vm::Vm<'_>, run: &Run<'_>) -> Result<Vec<Value>, Trouble> {
+    /// The same for a library: runs it, and then [the function that the host names](Host::callee),
+    /// whose arguments are the lists.
+    pub fn call<T>(
+        &self,
+        host: &mut dyn Host,
+        run: &Run<'_>,
+        finish: impl FnOnce(Result<&Value, Trouble>) -> T,
+    ) -> T {
+        within(host, run, finish, |vm| {
+            self.results(vm)?;
+            let callee =
+                vm.callee().ok_or("the library has not registered the function this time")?;
+            let lists = run.lists.iter().map(|(_, words)| list(vm.meter(), words));
+            let lists = lists.collect::<Result<_, _>>()?;
+            vm.call(&callee, lists)
+        })
+    }
+
+    fn results(&self, vm: &mut vm::Vm<'_>) -> Result<Vec<Value>, Trouble> {
         let meter = vm.meter().clone();
-        for (name, words) in run.lists {
-            let list = Table::new(&meter)?;
-            for word in *words {
-                list.push(Value::Text(Text::new(&meter, word.clone())?))?;
-            }
-            vm.globals().set_name(name, Value::Table(list))?;
-        }
         vm.globals().fix();
         let code = Code::load(&meter, &self.0)?;
         let function = Function::made(&meter, Body::Lua(code, Vec::new()))?;
         vm.call(&function, Vec::new())
     }
+}
+
+/// Does some work in a new machine, with which its results fall apart.
+fn within<T>(
+    host: &mut dyn Host,
+    run: &Run<'_>,
+    finish: impl FnOnce(Result<&Value, Trouble>) -> T,
+    work: impl FnOnce(&mut vm::Vm<'_>) -> Result<Vec<Value>, Trouble>,
+) -> T {
+    let meter = Meter::new(run.limits, run.seed);
+    let mut vm = match vm::Vm::new(host, meter, run.name, run.seed) {
+        Ok(vm) => vm,
+        Err(trouble) => return finish(Err(trouble)),
+    };
+    match work(&mut vm) {
+        Ok(results) => finish(Ok(results.first().unwrap_or(&Value::Nil))),
+        Err(trouble) => finish(Err(trouble)),
+    }
+}
+
+fn list(meter: &Rc<Meter>, words: &[Bytes]) -> Result<Value, Trouble> {
+    let list = Table::new(meter)?;
+    for word in words {
+        list.push(Value::Text(Text::new(meter, word.clone())?))?;
+    }
+    Ok(Value::Table(list))
 }
 
 /// How a script runs.

@@ -39,6 +39,11 @@ pub trait Host {
     /// A variable that is neither the script's nor Lua's.
     fn global(&mut self, name: &[u8]) -> Option<Value>;
 
+    /// The function that is to be called now that the script has run: see [`super::Script::call`].
+    fn callee(&mut self) -> Option<Value> {
+        None
+    }
+
     /// Carries out a function, by the name under which [`Host::global`] gave it.
     ///
     /// # Errors
@@ -123,6 +128,10 @@ impl<'h> Vm<'h> {
             chance: Chance::seeded(seed),
             settings: BTreeMap::new(),
         })
+    }
+
+    pub(super) fn callee(&mut self) -> Option<Value> {
+        self.host.callee()
     }
 
     pub(super) fn globals(&self) -> &Table {

@@ -3,7 +3,7 @@
 use super::payload::CHECKSUM;
 use super::reader::skip_module;
 use super::source::{array, byte, number, text};
-use super::{RdbError, Source, VERSION_NEWEST};
+use super::{LIBRARY, RdbError, Source, VERSION_NEWEST};
 use bytes::{Bytes, BytesMut};
 use crc::{Digest, Table};
 use std::io::{self, ErrorKind, Read};
@@ -170,7 +170,7 @@ impl<R: Read> DumpFile<R> {
                 249 => drop(byte(self)?),
                 248 => drop(number(self)?),
                 247 => skip_module(self)?,
-                245 => return Ok(Some(Record::Functions(text(self)?))),
+                LIBRARY => return Ok(Some(Record::Functions(text(self)?))),
                 // Sizes of slots.
                 244 => drop((number(self)?, number(self)?, number(self)?)),
                 kind @ ..=25 => {

@@ -18,7 +18,7 @@ mod writer;
 
 pub use file::{DumpFile, Record, checksum};
 pub use output::DumpOutput;
-pub use payload::{opened, sealed};
+pub use payload::{libraries, opened, sealed};
 pub use reader::read_value;
 pub use source::Source;
 pub use streams::NodeSizes;
@@ -29,6 +29,9 @@ use thiserror::Error;
 
 /// The newest version of the format that is read.
 const VERSION_NEWEST: u16 = 12;
+/// The first one with libraries of functions, and the byte in front of each.
+pub const VERSION_OF_FUNCTIONS: u16 = 10;
+const LIBRARY: u8 = 245;
 
 /// Why a value cannot be read.
 #[derive(Debug, Error)]

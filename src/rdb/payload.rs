@@ -1,6 +1,7 @@
 //! What DUMP answers: a value's type and the value, then the version of the format and a checksum.
 
-use super::{RdbError, Source, VERSION_NEWEST};
+use super::source::{array, byte, text};
+use super::{LIBRARY, RdbError, VERSION_NEWEST};
 use bytes::Bytes;
 use crc::{CRC_64_REDIS, Crc, Table};
 
@@ -8,6 +9,7 @@ use crc::{CRC_64_REDIS, Crc, Table};
 pub(super) static CHECKSUM: Crc<u64, Table<16>> = Crc::<u64, Table<16>>::new(&CRC_64_REDIS);
 
 const FOOTER_BYTES: usize = 10;
+const REFUSED: RdbError = RdbError::Damaged("DUMP payload version or checksum are wrong");
 
 /// Seals a value that begins with its type.
 #[must_use]
@@ -23,14 +25,37 @@ pub fn sealed(mut value: Vec<u8>, version: u16) -> Vec<u8> {
 /// # Errors
 /// When they are damaged, or of a version that is not known.
 pub fn opened(payload: &Bytes) -> Result<(u8, Bytes), RdbError> {
-    const REFUSED: RdbError = RdbError::Damaged("DUMP payload version or checksum are wrong");
-    let at = payload.len().checked_sub(FOOTER_BYTES).filter(|at| *at > 0).ok_or(REFUSED)?;
-    let (mut value, mut footer) = (payload.slice(..at), payload.slice(at..));
-    let version = u16::from_le_bytes(super::source::array(&mut footer)?);
-    let checksum = u64::from_le_bytes(super::source::array(&mut footer)?);
+    let mut value = content(payload)?;
+    Ok((byte(&mut value).map_err(|_| REFUSED)?, value))
+}
+
+/// The texts of the libraries in what FUNCTION DUMP answered.
+///
+/// # Errors
+/// When it is damaged, something else, or has more than `bytes_max` bytes.
+pub fn libraries(payload: &Bytes, bytes_max: usize) -> Result<Vec<Bytes>, RdbError> {
+    let (mut rest, mut texts, mut bytes) = (content(payload)?, Vec::new(), 0);
+    while !rest.is_empty() {
+        if byte(&mut rest)? != LIBRARY {
+            return Err(RdbError::Damaged("given type is not a function"));
+        }
+        let text = text(&mut rest)?;
+        bytes += size_of::<Bytes>() + text.len();
+        if bytes > bytes_max {
+            return Err(RdbError::Unsupported("the libraries are too large"));
+        }
+        texts.push(text);
+    }
+    Ok(texts)
+}
+
+fn content(payload: &Bytes) -> Result<Bytes, RdbError> {
+    let at = payload.len().checked_sub(FOOTER_BYTES).ok_or(REFUSED)?;
+    let (value, mut footer) = (payload.slice(..at), payload.slice(at..));
+    let version = u16::from_le_bytes(array(&mut footer)?);
+    let checksum = u64::from_le_bytes(array(&mut footer)?);
     if version > VERSION_NEWEST || checksum != CHECKSUM.checksum(&payload[..at + 2]) {
         return Err(REFUSED);
     }
-    let kind = value.take(1)?[0];
-    Ok((kind, value))
+    Ok(value)
 }

@@ -1,7 +1,7 @@
 //! A value, written piece by piece, in types that every version of Redis reads; for streams it takes Redis 7.0.
 
 use super::streams::{Node, NodeSizes};
-use super::{Consumer, Delivery, Group, History, Kind};
+use super::{Consumer, Delivery, Group, History, Kind, LIBRARY};
 use bytes::Bytes;
 
 /// The version of the format that has all types that are written, but streams …
@@ -52,6 +52,12 @@ impl Writer {
         }
         self.bytes.push(byte_of(kind));
         self.text(key);
+    }
+
+    /// A library of functions.
+    pub fn library(&mut self, text: &[u8]) {
+        self.bytes.push(LIBRARY);
+        self.text(text);
     }
 
     /// A number, such as how many pieces follow.

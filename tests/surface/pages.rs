@@ -14,13 +14,16 @@ const BEGIN: &str = "<!-- from here on written from the code, by tests/surface -
 const END: &str = "<!-- written from the code up to here -->\n";
 
 /// The chapters of `docs/commands.md`, with the group that Redis puts their commands in.
-const COMMAND_CHAPTERS: [(&str, &str); 13] = [
+const COMMAND_CHAPTERS: [(&str, &str); 16] = [
     ("Strings", "string"),
     ("Hashes", "hash"),
     ("Lists", "list"),
     ("Sets", "set"),
     ("Sorted sets", "sorted-set"),
     ("Streams", "stream"),
+    ("Bitmaps", "bitmap"),
+    ("HyperLogLog", "hyperloglog"),
+    ("Geo", "geo"),
     ("Transactions", "transactions"),
     ("Scripts", "scripting"),
     ("Messages", "pubsub"),

@@ -54,6 +54,9 @@ pub(super) async fn run(caller: &Caller, command: ClusterWide) -> Reply {
 
 /// SCRIPT, by all groups on both ports: whoever runs a script does not know which groups know it.
 pub(super) async fn script(caller: &Caller, command: ScriptCommand) -> Reply {
+    if let ScriptCommand::Function(command) = command {
+        return super::functions::run(caller, *command).await;
+    }
     let Some(routing) = caller.router.routing() else { return no_table().into() };
     let groups = if let ScriptCommand::Exists(_) = command {
         // Those without buckets run no scripts, and so know only what was loaded.

@@ -9,6 +9,7 @@ mod census;
 mod cluster;
 mod connection;
 mod context;
+mod functions;
 mod held;
 mod info;
 mod keyspace;

@@ -284,7 +284,11 @@ fn values_of(command: &Command) -> usize {
         | Command::Set { get: true, .. } => 1,
         Command::MGet { keys } => keys.len(),
         Command::Words(_) if !command.grows() => 1,
-        Command::Within { .. } | Command::Eval(_) | Command::Whole { .. } => 1,
+        Command::Within { .. }
+        | Command::Eval(_)
+        | Command::Call { .. }
+        | Command::Limited { .. }
+        | Command::Whole { .. } => 1,
         Command::Together { commands, .. } => commands.iter().map(values_of).sum(),
         _ => 0,
     }
@@ -296,6 +300,8 @@ fn strings_of(command: &Command) -> usize {
         Command::Words(_)
         | Command::Within { .. }
         | Command::Eval(_)
+        | Command::Call { .. }
+        | Command::Limited { .. }
         | Command::Whole { .. }
         | Command::Together { .. } => 0,
         command => values_of(command),

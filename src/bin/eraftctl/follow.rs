@@ -14,7 +14,7 @@ mod upstream;
 
 use crate::answer::{Answer, Trouble, print, print_json, say};
 use crate::args::Import;
-use crate::import::{Choice, Counts, Opened, conclude, load_opened};
+use crate::import::{Choice, Counts, Opened, change_functions, conclude, load_opened};
 use crate::reach::{Reach, newest};
 pub(crate) use address::Address;
 use bytes::BytesMut;
@@ -237,6 +237,11 @@ impl Following {
         }
         for round in self.stream.rounds() {
             self.carry_out(round).await?;
+        }
+        for change in std::mem::take(&mut self.stream.functions) {
+            if let Err(why) = change_functions(&self.client, change).await {
+                self.refuse(b"FUNCTION", &ReplyError::err(why));
+            }
         }
         Ok(count > 0)
     }

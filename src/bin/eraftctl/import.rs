@@ -4,6 +4,7 @@
 //! a thread reads the file ─► steps: batches of small keys, large ones in pieces ─► up to eight batches under way
 //! ```
 
+mod functions;
 mod keys;
 mod report;
 mod steps;
@@ -16,6 +17,7 @@ use crate::reach::{Reach, newest};
 use eraft::client::{Client, ClientError};
 use eraft::kv::{Command, Reply};
 use eraft::rdb::DumpFile;
+pub(crate) use functions::change_functions;
 pub(crate) use keys::Choice;
 use keys::Reader;
 pub(crate) use report::Counts;
@@ -128,6 +130,11 @@ impl<'a> Loading<'a> {
                     self.begin(batch);
                 }
                 Step::Large { name, pieces } => self.load_large(name, pieces).await?,
+                Step::Library { line, load } => {
+                    if let Err(why) = change_functions(&self.client, load).await {
+                        self.counts.refuse(format!("the functions of {line:?}: {why}"));
+                    }
+                }
                 Step::Expired => self.counts.expired += 1,
                 Step::Refused(what) => self.counts.refuse(what),
                 Step::At(position) => {

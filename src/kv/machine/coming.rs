@@ -138,6 +138,7 @@ impl Machine {
                         state.renew(state.next_epoch());
                     });
                 }
+                Item::Functions(libraries) => self.adopt(rows, libraries),
                 Item::Session(piece) => self.sessions.take_in(&piece, self.meta.time),
             }
         }
@@ -205,7 +206,7 @@ impl Machine {
                     }
                     *bucket
                 }
-                Item::Session(_) => continue,
+                Item::Session(_) | Item::Functions(_) => continue,
             };
             if !incoming.ranges.contains(bucket) {
                 return malformed("a bucket of another move");

@@ -31,8 +31,17 @@ impl Machine {
         match command {
             Command::Together { watched, commands } => self.run_together(rows, watched, commands),
             Command::Watch { keys } => self.watch(keys),
-            Command::Eval(eval) if !eval.is_read_only => self.eval(rows, eval),
-            Command::Script(command) => self.change_scripts(command),
+            Command::Eval(_) | Command::Call { .. } if command.is_write() => {
+                self.eval(rows, command, None)
+            }
+            Command::Limited { rights, command } if command.is_write() => {
+                self.eval(rows, command, Some(rights))
+            }
+            Command::Script(ScriptCommand::Function(asked)) if !asked.is_write() => {
+                let answer = self.tell_functions(asked);
+                self.budget.answered(answer)
+            }
+            Command::Script(command) => self.change_scripts(rows, command),
             Command::Whole { what: ClusterWide::FlushAll, .. } => {
                 self.check_whole()?;
                 self.forget_all_keys(rows).map(|_| Reply::Ok)
@@ -127,6 +136,10 @@ impl Machine {
         for bucket in commands.iter().flat_map(Command::buckets) {
             self.buckets.served(bucket)?;
         }
+        // Nobody would tell other groups of it.
+        if commands.iter().any(changes_functions) {
+            self.check_whole()?;
+        }
         if !self.are_unchanged(watched)? {
             return Ok(Reply::NilArray);
         }
@@ -176,7 +189,16 @@ impl Machine {
             Command::Within { words, bytes } if !words.is_write() => {
                 self.read_words(rows, words, now, &Budget::for_replies(*bytes as usize))
             }
-            Command::Eval(eval) if eval.is_read_only => self.eval_read_only(rows, eval, now),
+            Command::Eval(_) | Command::Call { .. } if !command.is_write() => {
+                self.eval_read_only(rows, command, None, now)
+            }
+            Command::Limited { rights, command } if !command.is_write() => match &**command {
+                Command::Whole { what, .. } => {
+                    Ok(rights.screen(what, self.answer(rows, command, now)?))
+                }
+                _ => self.eval_read_only(rows, command, Some(rights), now),
+            },
+            Command::Script(ScriptCommand::Function(command)) => self.tell_functions(command),
             Command::Script(ScriptCommand::Exists(names)) => self.know_scripts(names),
             Command::Whole { what, database, random } if !command.is_write() => {
                 self.whole(rows, what, *database, *random)
@@ -212,6 +234,8 @@ impl Machine {
             | Command::Words(_)
             | Command::Within { .. }
             | Command::Eval(_)
+            | Command::Call { .. }
+            | Command::Limited { .. }
             | Command::Script(_)
             | Command::Whole { .. }
             | Command::Move { .. }
@@ -224,4 +248,8 @@ impl Machine {
             }
         }
     }
+}
+
+fn changes_functions(command: &Command) -> bool {
+    matches!(command, Command::Script(ScriptCommand::Function(asked)) if asked.is_change())
 }

@@ -5,6 +5,7 @@ use super::fault::{Answer, Fault};
 use super::state::Machine;
 use crate::controls::{Control, active, wall};
 use crate::ids::Bucket;
+use crate::kv::acl::Rights;
 use crate::kv::command::Command;
 use crate::kv::eval::Eval;
 use crate::kv::reply::Reply;
@@ -81,21 +82,46 @@ impl Machine {
         Ok(())
     }
 
-    pub(super) fn eval(&mut self, rows: &mut impl Rows, eval: &Eval) -> Answer {
+    /// Carries out a script or a function that may write, within these rights if there are any.
+    pub(super) fn eval(
+        &mut self,
+        rows: &mut impl Rows,
+        command: &Command,
+        rights: Option<&Rights>,
+    ) -> Answer {
+        let (Command::Eval(eval) | Command::Call { eval, .. }) = command else {
+            return self.run(rows, command);
+        };
         self.serves(eval)?;
-        let prepared = self.scripts.take(eval)?;
+        let prepared = match command {
+            Command::Call { function, .. } => self.functions.find(function, false)?,
+            _ => self.scripts.take(eval)?,
+        };
         // What only a leader knows is none of its business.
         let ahead = std::mem::take(&mut self.ahead);
         self.work.set(0);
-        let answer = script::run(&prepared, eval, &mut Writing { machine: self, rows });
+        let answer = script::run(&prepared, eval, rights, &mut Writing { machine: self, rows });
         self.ahead = ahead;
         answer
     }
 
-    pub(super) fn eval_read_only(&self, rows: &impl Rows, eval: &Eval, now: UnixMillis) -> Answer {
+    /// The same for one that only reads.
+    pub(super) fn eval_read_only(
+        &self,
+        rows: &impl Rows,
+        command: &Command,
+        rights: Option<&Rights>,
+        now: UnixMillis,
+    ) -> Answer {
+        let (Command::Eval(eval) | Command::Call { eval, .. }) = command else {
+            return self.answer(rows, command, now);
+        };
         self.serves(eval)?;
-        let prepared = self.scripts.find(eval)?;
+        let prepared = match command {
+            Command::Call { function, .. } => self.functions.find(function, true)?,
+            _ => self.scripts.find(eval)?,
+        };
         self.work.set(0);
-        script::run(&prepared, eval, &mut Reading { machine: self, rows, now })
+        script::run(&prepared, eval, rights, &mut Reading { machine: self, rows, now })
     }
 }

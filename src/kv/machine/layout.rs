@@ -11,6 +11,7 @@
 //!        "moves"                                            →  what is remembered of moves
 //!        "watch" │ data row                                 →  since when it is watched, and changed last
 //!        "trees"                                            →  the last tree; buckets with some to be removed
+//!        "functions"                                        →  all libraries of functions
 //! marks  see `marks`
 //! ```
 //!

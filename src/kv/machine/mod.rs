@@ -15,6 +15,7 @@
 //! | `bells`, `rehearsal` | keys at which clients wait for something to take, and whether it would find some |
 //! | `journal` | key events, changed keys and counts, for those who listen |
 //! | `scripts`, `keepers` | scripts that are known by their names, and how one runs and sees keys |
+//! | `libraries` | libraries of functions |
 //! | `databases` | keys of databases 1 to 15, counted |
 //! | `slot` | one key: found, written, removed, counted, with its place in the index of deadlines |
 //! | `sweep` | removes what is due |
@@ -47,6 +48,7 @@ mod keyspace;
 mod layout;
 mod leaving;
 mod ledger;
+mod libraries;
 mod marks;
 mod meta;
 mod moves;

@@ -290,13 +290,27 @@ impl Machine {
                     return Ok(Progress::Changes { through, within });
                 }
             }
-            if all {
+            if all && self.add_functions(outgoing, filling) {
                 return Ok(Progress::Changes { through: newest, within: None });
             }
-            if !filling.fits(0) {
+            if all || !filling.fits(0) {
                 return Ok(Progress::Changes { through, within });
             }
         }
+    }
+
+    /// Ends the last page of a move with the functions; `false` if they need a page of their own.
+    fn add_functions(&self, outgoing: &Outgoing, filling: &mut Filling) -> bool {
+        let libraries = &self.functions.libraries;
+        if outgoing.phase == OutgoingPhase::Moving || libraries.version == 0 {
+            return true;
+        }
+        let item = Item::Functions(libraries.clone());
+        let fits = filling.fits(item.bytes());
+        if fits {
+            filling.push(item);
+        }
+        fits
     }
 
     /// What a mark stands for, as it is now, and how much of it that is.

@@ -2,9 +2,11 @@
 
 use super::fault::{DamagedRow, Fault};
 use super::layout::{Held, data_key};
+use super::libraries::Functions;
 use super::state::Machine;
 use crate::database::split;
 use crate::ids::{Bucket, Epoch};
+use crate::kv::functions::HOME;
 use crate::kv::types::Out;
 use crate::rows::{Rows, bucket_prefix};
 use bytes::Bytes;
@@ -49,6 +51,12 @@ impl Machine {
         let cut = Cell::new(Cut::Keys);
         let mut some = |bytes: &mut Vec<u8>| pass(bytes, cut.get());
         let mut out = Out::new(&mut some);
+        if self.buckets.served(HOME).is_ok() {
+            // A machine that was opened to be read does not have them in memory.
+            let functions =
+                Functions::open(self.layout, rows).map_err(|_| DamagedRow("functions"))?;
+            functions.libraries.write(&mut out.writer);
+        }
         for (bucket, state) in (0..).map(Bucket).zip(self.buckets.states()) {
             if !state.ownership.is_served() || state.keys == 0 {
                 continue;

@@ -138,7 +138,11 @@ fn unknown() -> ReplyError {
 }
 
 impl Machine {
-    pub(super) fn change_scripts(&mut self, command: &ScriptCommand) -> Answer {
+    pub(super) fn change_scripts(
+        &mut self,
+        rows: &mut impl Rows,
+        command: &ScriptCommand,
+    ) -> Answer {
         match command {
             ScriptCommand::Load(text) => {
                 Prepared::new(text)?;
@@ -149,6 +153,7 @@ impl Machine {
                 Ok(Reply::text(name.to_string()))
             }
             ScriptCommand::Exists(names) => self.know_scripts(names),
+            ScriptCommand::Function(command) => self.change_functions(rows, command),
             ScriptCommand::Flush => {
                 let known = std::mem::take(&mut self.scripts.known);
                 self.scripts.dirty.extend(known.into_keys());

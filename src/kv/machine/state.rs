@@ -10,6 +10,7 @@ use super::fault::{Answer, ApplyError, Fault, OpenError};
 use super::journal::Journal;
 use super::layout::{Layout, due_deadline};
 use super::ledger::MoveLedger;
+use super::libraries::Functions;
 use super::meta::Meta;
 use super::scripts::Scripts;
 use super::trees::{PER_ENTRY, PER_TICK, Trees};
@@ -92,6 +93,7 @@ pub struct Machine {
     pub(super) trees: Trees,
     pub(super) watches: Watches,
     pub(super) scripts: Scripts,
+    pub(super) functions: Functions,
     pub(super) databases: Databases,
     pub(super) bells: Bells,
     pub(super) journal: Journal,
@@ -155,6 +157,7 @@ impl Machine {
             trees: Trees::open(layout, rows)?,
             watches: Watches::open(layout, rows)?,
             scripts: Scripts::open(layout, rows)?,
+            functions: Functions::open(layout, rows)?,
             databases: Databases::open(layout, rows)?,
             next_due: first_due(layout, rows)?,
             ..machine
@@ -187,6 +190,7 @@ impl Machine {
             trees: Trees::default(),
             watches: Watches::default(),
             scripts: Scripts::default(),
+            functions: Functions::default(),
             databases: Databases::default(),
             bells: Bells::default(),
             journal: Journal::default(),

@@ -2,6 +2,7 @@
 
 use super::progress::{Handoff, PartPlace, Progress};
 use crate::ids::{Bucket, Epoch};
+use crate::kv::functions::Libraries;
 use crate::kv::reply::Reply;
 use crate::time::UnixMillis;
 use bytes::Bytes;
@@ -73,6 +74,8 @@ pub enum Item {
         /// What it is now; `None` if it is gone.
         value: Option<Bytes>,
     },
+    /// The source's functions, last of all, if it ever had any. From feature level 7 on.
+    Functions(Libraries),
 }
 
 impl Item {
@@ -86,6 +89,7 @@ impl Item {
             }
             Self::Gone { key } => FIXED + key.len(),
             Self::Emptied { .. } => FIXED,
+            Self::Functions(libraries) => FIXED + libraries.bytes(),
             Self::Part { value, .. } => FIXED + value.as_ref().map_or(0, Bytes::len),
             Self::Session(session) => {
                 let of_replies = session.replies.iter().map(|kept| FIXED + kept.reply.bytes());

@@ -118,9 +118,14 @@ pub fn parse(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
         | N::Unwatch
         | N::ReadOnly
         | N::ReadWrite => connection::parse(found, arguments),
-        N::Eval | N::EvalSha | N::EvalRo | N::EvalShaRo | N::Script => {
-            scripts::parse(found, arguments)
-        }
+        N::Eval
+        | N::EvalSha
+        | N::EvalRo
+        | N::EvalShaRo
+        | N::Script
+        | N::FCall
+        | N::FCallRo
+        | N::Function => scripts::parse(found, arguments),
         N::Publish
         | N::SPublish
         | N::Subscribe

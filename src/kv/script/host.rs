@@ -1,11 +1,13 @@
 //! `redis`, as a script finds it.
 
 use super::Keeper;
+use super::registry::Registry;
 use super::values::Maker;
 use crate::chance::Chance;
+use crate::kv::acl::Rights;
 use crate::kv::answer::{DamagedRow, Fault};
 use crate::kv::command::Command;
-use crate::kv::eval::{Digest, Eval};
+use crate::kv::eval::{Digest, Eval, Prepared};
 use crate::kv::parse::{self, ConnectionCommand, Parsed, ServerCommand, across, chosen};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::{flag, lookup};
@@ -55,6 +57,23 @@ static REDIS: Library = Library {
     ],
 };
 
+/// The same for libraries of functions.
+pub(super) static REDIS_OF_FUNCTIONS: Library = Library {
+    functions: functions![
+        "call",
+        "pcall",
+        "error_reply",
+        "status_reply",
+        "sha1hex",
+        "log",
+        "setresp",
+        "acl_check_cmd",
+        "set_repl",
+        "register_function"
+    ],
+    ..REDIS
+};
+
 /// Eight bits for each part of [`REDIS_VERSION`].
 const REDIS_VERSION_NUMBER: f64 = {
     let (text, mut number, mut part, mut at) = (REDIS_VERSION.as_bytes(), 0_u32, 0, 0);
@@ -73,6 +92,12 @@ const REDIS_VERSION_NUMBER: f64 = {
 pub(super) struct Redis<'a> {
     keeper: &'a mut dyn Keeper,
     is_read_only: bool,
+    /// Of its user, if they are limited.
+    rights: Option<&'a Rights>,
+    /// The function that is called, if it is one.
+    function: Option<&'a Bytes>,
+    /// While that function's library runs.
+    registry: Option<Registry>,
     /// SELECT changes it until the script is over.
     database: u8,
     chance: Chance,
@@ -84,12 +109,20 @@ pub(super) struct Redis<'a> {
 }
 
 impl<'a> Redis<'a> {
-    pub(super) fn new(keeper: &'a mut dyn Keeper, is_read_only: bool, eval: &Eval) -> Self {
+    pub(super) fn new(
+        keeper: &'a mut dyn Keeper,
+        prepared: &'a Prepared,
+        eval: &Eval,
+        rights: Option<&'a Rights>,
+    ) -> Self {
         let speaks_resp3 = Rc::new(Cell::new(false));
         let (database, chance) = (eval.database, Chance::new(eval.random, 1));
         Self {
             keeper,
-            is_read_only,
+            is_read_only: eval.is_read_only || prepared.is_read_only,
+            rights,
+            function: prepared.function.as_ref(),
+            registry: prepared.function.as_ref().map(|_| Registry::default()),
             database,
             chance,
             speaks_resp3,
@@ -110,6 +143,9 @@ impl<'a> Redis<'a> {
         let found = parse::resolve(words)?;
         if found.spec().is(flag::NOSCRIPT) {
             return Err(not_allowed());
+        }
+        if let Some(rights) = self.rights {
+            rights.check(found, words).map_err(|denial| denial.in_script(rights.user()))?;
         }
         if self.is_read_only && found.spec().is(flag::WRITE) {
             return Err(ReplyError::err("Write commands are not allowed from read-only scripts."));
@@ -160,8 +196,18 @@ impl<'a> Redis<'a> {
         }
     }
 
+    /// Whether the user may send this command.
+    fn is_allowed(&self, arguments: &[Value]) -> bool {
+        let Some(rights) = self.rights else { return true };
+        let words: Vec<_> = arguments.iter().filter_map(word).collect();
+        parse::resolve(&words).is_ok_and(|found| rights.check(found, &words).is_ok())
+    }
+
     fn one(&mut self, mut command: Command) -> Result<Reply, ReplyError> {
         command.draw(&mut || self.chance.next());
+        if let Some(rights) = self.rights {
+            command = command.limited(rights);
+        }
         match self.keeper.carry(&command) {
             Ok(Reply::Error(error)) | Err(Fault::Refused(error)) => Err(error),
             Ok(reply) => Ok(reply),
@@ -227,7 +273,13 @@ fn error_line(text: &Text) -> Vec<u8> {
 
 impl Host for Redis<'_> {
     fn global(&mut self, name: &[u8]) -> Option<Value> {
-        (name == REDIS.name.as_bytes()).then_some(Value::Library(&REDIS))
+        let redis = if self.function.is_some() { &REDIS_OF_FUNCTIONS } else { &REDIS };
+        (name == redis.name.as_bytes()).then_some(Value::Library(redis))
+    }
+
+    fn callee(&mut self) -> Option<Value> {
+        let name = self.function?.to_ascii_lowercase();
+        self.registry.take()?.functions.remove(&name).map(|(_, callback)| callback)
     }
 
     fn call(
@@ -236,6 +288,9 @@ impl Host for Redis<'_> {
         name: &str,
         arguments: Vec<Value>,
     ) -> Result<Vec<Value>, Trouble> {
+        if let Some(registry) = &mut self.registry {
+            return registry.answer(meter, name, &arguments);
+        }
         let maker = Maker { meter, is_resp3: self.speaks_resp3.get() };
         let refuse = |text| Err(Trouble::Error(maker.error(&ReplyError::err(text))?, None));
         let result = match (name, arguments.as_slice()) {
@@ -276,12 +331,17 @@ impl Host for Redis<'_> {
                     "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.",
                 );
             }
+            ("register_function", _) => {
+                return refuse(
+                    "redis.register_function can only be called on FUNCTION LOAD command",
+                );
+            }
             ("replicate_commands", _) => Value::Bool(true),
             ("acl_check_cmd", [name, ..]) => {
                 if word(name).and_then(|name| lookup(&name)).is_none() {
                     return refuse("Invalid command passed to redis.acl_check_cmd()");
                 }
-                Value::Bool(true)
+                Value::Bool(self.is_allowed(&arguments))
             }
             ("acl_check_cmd", _) => {
                 return refuse(

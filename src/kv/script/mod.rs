@@ -1,20 +1,27 @@
 //! Runs a script: what it finds as `redis`, and how replies and values of Lua become each other.
 
 mod host;
+pub(in crate::kv) mod library;
+mod registry;
 mod values;
 
+use super::acl::Rights;
 use super::answer::{Answer, DamagedRow, Fault};
 use super::command::Command;
 use super::eval::{Eval, Prepared};
 use super::reply::{Reply, ReplyError};
 use crate::database;
-use crate::lua::{Limits, Run, Trouble, Value};
+use crate::lua::{Limits, Run, Script, Trouble, Value};
 use crate::time::UnixMillis;
 use host::Redis;
 
 /// What a script may take. These numbers are part of the replicated state machine. So many steps take a
 /// fifth of a second, for which all groups of a node wait.
 const LIMITS: Limits = Limits { steps: 20_000_000, bytes: 64 * 1024 * 1024 };
+
+/// What errors call the text of a script, and that of a library.
+const SCRIPT_SOURCE: &str = "user_script";
+const FUNCTION_SOURCE: &str = "user_function";
 
 /// Carries out what a script asks for.
 pub(in crate::kv) trait Keeper {
@@ -29,22 +36,33 @@ pub(in crate::kv) trait Keeper {
 }
 
 /// Runs a script to its end.
-pub(in crate::kv) fn run(prepared: &Prepared, eval: &Eval, keeper: &mut dyn Keeper) -> Answer {
+pub(in crate::kv) fn run(
+    prepared: &Prepared,
+    eval: &Eval,
+    rights: Option<&Rights>,
+    keeper: &mut dyn Keeper,
+) -> Answer {
     let room = keeper.room();
-    let is_read_only = eval.is_read_only || prepared.is_read_only;
-    let mut redis = Redis::new(keeper, is_read_only, eval);
+    let mut redis = Redis::new(keeper, prepared, eval, rights);
+    let is_function = prepared.function.is_some();
     let keys: Vec<_> = eval.keys.iter().map(database::shown).collect();
     let run = Run {
-        name: "user_script",
+        name: if is_function { FUNCTION_SOURCE } else { SCRIPT_SOURCE },
         lists: &[("KEYS", &keys), ("ARGV", &eval.arguments)],
         seed: eval.random,
         limits: LIMITS,
     };
     let speaks_resp3 = redis.speaks_resp3.clone();
-    let answer = prepared.script.run(&mut redis, &run, |result| match result {
-        Ok(value) => values::reply(value, speaks_resp3.get(), room),
-        Err(trouble) => Err(ended(eval, trouble)),
-    });
+    let start = if is_function { Script::call } else { Script::run };
+    let answer =
+        start(&prepared.script, &mut redis, &run, |result: Result<&Value, Trouble>| match result {
+            Ok(value) => values::reply(value, speaks_resp3.get(), room),
+            Err(trouble) => {
+                let function =
+                    prepared.function.as_ref().map(|name| name.escape_ascii().to_string());
+                Err(ended(&function.unwrap_or_else(|| eval.name.to_string()), run.name, trouble))
+            }
+        });
     if let Some(row) = redis.damage {
         return Err(Fault::Damaged(row));
     }
@@ -53,9 +71,9 @@ pub(in crate::kv) fn run(prepared: &Prepared, eval: &Eval, keeper: &mut dyn Keep
     Ok(if has_news { Reply::Published(redis.news, Box::new(reply)) } else { reply })
 }
 
-/// What the client is told of a script that failed.
-fn ended(eval: &Eval, trouble: Trouble) -> ReplyError {
-    let (text, line) = match trouble {
+/// The text of an error, and its line.
+fn told(trouble: Trouble) -> (String, Option<u32>) {
+    match trouble {
         Trouble::Error(Value::Table(table), line) => {
             let error = match table.field("err") {
                 Ok(Value::Text(text)) => String::from_utf8_lossy(text.bytes()).into_owned(),
@@ -74,9 +92,14 @@ fn ended(eval: &Eval, trouble: Trouble) -> ReplyError {
             );
             (text, None)
         }
-    };
-    let at = line.map_or_else(String::new, |line| format!(", on @user_script:{line}"));
-    let whole = format!("{text} script: {}{at}.", eval.name);
+    }
+}
+
+/// What the client is told of a script that failed.
+fn ended(name: &str, source: &str, trouble: Trouble) -> ReplyError {
+    let (text, line) = told(trouble);
+    let at = line.map_or_else(String::new, |line| format!(", on @{source}:{line}"));
+    let whole = format!("{text} script: {name}{at}.");
     match whole.split_once(' ') {
         Some((code, text)) => ReplyError::new(code, text),
         None => ReplyError::err(whole),

@@ -17,7 +17,7 @@ pub enum Name {
     Auth, Client, Echo, Hello, Ping, Quit, Reset, Select,
     Command, Config, Info, Memory, Shutdown, Time, Wait,
     Discard, Exec, Multi, Unwatch, Watch,
-    Eval, EvalSha, EvalRo, EvalShaRo, Script,
+    Eval, EvalSha, EvalRo, EvalShaRo, Script, FCall, FCallRo, Function,
     Publish, PSubscribe, PubSub, PUnsubscribe, SPublish, SSubscribe, Subscribe, SUnsubscribe, Unsubscribe,
     Asking, Cluster, ReadOnly, ReadWrite, ShardGroup,
     /// Carried out by the function in its row.

@@ -1,13 +1,15 @@
-//! The commands on scripts.
+//! The commands on scripts and functions.
 
 use super::facts::{KeySpec, Name, Spec, category, flag};
 use category::SCRIPTING;
 use flag::{
-    ALLOW_BUSY, LOADING, MOVABLE_KEYS, NO_MANDATORY_KEYS, NOSCRIPT, READONLY, SKIP_MONITOR, STALE,
+    ALLOW_BUSY, DENYOOM, LOADING, MOVABLE_KEYS, NO_MANDATORY_KEYS, NOSCRIPT, READONLY,
+    SKIP_MONITOR, STALE, WRITE,
 };
 
 const RUN: u32 = NOSCRIPT | STALE | SKIP_MONITOR | NO_MANDATORY_KEYS | MOVABLE_KEYS;
 const ALL_NODES: &[&str] = &["request_policy:all_nodes", "response_policy:all_succeeded"];
+const ALL_SHARDS: &[&str] = &["request_policy:all_shards", "response_policy:all_succeeded"];
 
 const USED: KeySpec = KeySpec::counted(2, &["RW", "access", "update"]);
 const READ: KeySpec = KeySpec::counted(2, &["RO", "access"]);
@@ -33,6 +35,31 @@ const SCRIPT: &[Spec] = &[
         .costs("O(N) for N bytes of the script").tips(ALL_NODES),
 ];
 
+const fn function(name: &'static str, arity: i8, flags: u32, summary: &'static str) -> Spec {
+    Spec::new(Name::Function, name, arity, flags).of("scripting", SCRIPTING).since("7.0.0", summary)
+}
+const fn change(name: &'static str, arity: i8, flags: u32, summary: &'static str) -> Spec {
+    function(name, arity, NOSCRIPT | WRITE | flags, summary)
+        .tips(ALL_SHARDS)
+        .costs("O(N*G) for N bytes of all libraries and G groups")
+}
+
+#[rustfmt::skip]
+const FUNCTION: &[Spec] = &[
+    change("delete", 3, 0, "Removes a library."),
+    function("dump", 2, NOSCRIPT, "All libraries as Redis writes them.").costs("O(N) for N bytes of all libraries"),
+    change("flush", -2, 0, "Removes all libraries."),
+    function("help", 2, LOADING | STALE, "Lists the subcommands."),
+    function("kill", 2, NOSCRIPT | ALLOW_BUSY, "Finds nobody: functions end by themselves.")
+        .tips(&["request_policy:all_shards", "response_policy:one_succeeded"]),
+    function("list", -2, NOSCRIPT, "Describes libraries and their functions.").costs("O(N) for N functions")
+        .tips(&["nondeterministic_output_order"]),
+    change("load", -3, DENYOOM, "Adds a library, in all groups."),
+    change("restore", -3, DENYOOM, "Adds the libraries that FUNCTION DUMP answered, here or on Redis."),
+    function("stats", 2, NOSCRIPT | ALLOW_BUSY, "Counts libraries and functions.")
+        .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
+];
+
 #[rustfmt::skip]
 pub(super) const COMMANDS: &[Spec] = &[
     run(Name::Eval, "eval", 0).since("2.6.0", "Runs a script in Lua; nothing comes between.")
@@ -42,6 +69,10 @@ pub(super) const COMMANDS: &[Spec] = &[
         .keys(&[READ.because("We cannot tell how the keys will be used so we assume the worst, RO and ACCESS")]),
     run(Name::EvalShaRo, "evalsha_ro", READONLY).keys(&[READ])
         .since("7.0.0", "Runs a script that is known and only reads."),
+    run(Name::FCall, "fcall", 0).keys(&[USED]).since("7.0.0", "Calls a function; nothing comes between."),
+    run(Name::FCallRo, "fcall_ro", READONLY).keys(&[READ]).since("7.0.0", "Calls a function that only reads."),
+    function("function", -2, 0, "Libraries of functions.").of("scripting", 0).subcommands(FUNCTION)
+        .costs("depends on the subcommand"),
     script("script", -2, 0).of("scripting", 0).subcommands(SCRIPT).since("2.6.0", "The scripts that are known.")
         .costs("depends on the subcommand"),
 ];

@@ -8,9 +8,12 @@ use crate::kv::types;
 /// All commands, in no order that means anything.
 pub static COMMANDS: [Spec; COUNT] = concatenated();
 
-const FAMILIES: [&[Spec]; 14] = [
+const FAMILIES: &[&[Spec]] = &[
     strings::COMMANDS,
     types::BITS,
+    types::LCS,
+    types::HYPERLOGLOG,
+    types::GEO,
     types::HASHES,
     types::LISTS,
     types::SETS,
@@ -49,24 +52,22 @@ const fn concatenated() -> [Spec; COUNT] {
     all
 }
 
-/// Names are at most this long.
-const NAME_BYTES_MAX: usize = 16;
+/// So many bytes of a name are packed; few are longer.
+const PACKED_BYTES: usize = 16;
 /// Places of the hash table: a power of two, several times the number of commands.
-const PLACES: usize = 1024;
-const EMPTY: u8 = u8::MAX;
+const PLACES: usize = 2048;
+const EMPTY: u16 = u16::MAX;
 const _: () = assert!(COUNT < EMPTY as usize && COUNT * 4 <= PLACES);
 
 static PACKED: [u128; COUNT] = packed_names();
-static TABLE: [u8; PLACES] = hash_table();
+static TABLE: [u16; PLACES] = hash_table();
 
 /// The facts of the command of this name, in whatever case.
 #[must_use]
 pub fn lookup(name: &[u8]) -> Option<&'static Spec> {
-    if name.len() > NAME_BYTES_MAX {
-        return None;
-    }
-    let mut bytes = [0; NAME_BYTES_MAX];
-    bytes[..name.len()].copy_from_slice(name);
+    let (head, tail) = name.split_at(name.len().min(PACKED_BYTES));
+    let mut bytes = [0; PACKED_BYTES];
+    bytes[..head.len()].copy_from_slice(head);
     bytes.make_ascii_lowercase();
     let packed = u128::from_le_bytes(bytes);
     let mut place = hash(packed);
@@ -76,10 +77,13 @@ pub fn lookup(name: &[u8]) -> Option<&'static Spec> {
             return None;
         }
         let row = usize::from(row);
-        if PACKED[row] == packed {
-            // A name with a zero byte behind it packs to the same number.
-            let spec = &COMMANDS[row];
-            return (spec.name.len() == name.len()).then_some(spec);
+        let spec = &COMMANDS[row];
+        // A name with a zero byte behind it packs to the same number.
+        if PACKED[row] == packed
+            && spec.name.len() == name.len()
+            && spec.name.as_bytes()[head.len()..].eq_ignore_ascii_case(tail)
+        {
+            return Some(spec);
         }
         place = (place + 1) % PLACES;
     }
@@ -102,7 +106,7 @@ const fn packed_names() -> [u128; COUNT] {
     while row < COUNT {
         let name = COMMANDS[row].name.as_bytes();
         let mut at = 0;
-        while at < name.len() {
+        while at < name.len() && at < PACKED_BYTES {
             packed[row] |= (name[at] as u128) << (8 * at);
             at += 1;
         }
@@ -111,7 +115,7 @@ const fn packed_names() -> [u128; COUNT] {
     packed
 }
 
-const fn hash_table() -> [u8; PLACES] {
+const fn hash_table() -> [u16; PLACES] {
     let packed = packed_names();
     let mut table = [EMPTY; PLACES];
     let mut row = 0;
@@ -120,7 +124,7 @@ const fn hash_table() -> [u8; PLACES] {
         while table[place] != EMPTY {
             place = (place + 1) % PLACES;
         }
-        table[place] = row as u8;
+        table[place] = row as u16;
         row += 1;
     }
     table

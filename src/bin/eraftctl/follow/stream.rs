@@ -6,8 +6,9 @@
 
 use bytes::Bytes;
 use eraft::ids::Bucket;
+use eraft::kv::functions::FunctionCommand;
 use eraft::kv::parse::{Parsed, Split, across, chosen, parse, resolve};
-use eraft::kv::{Command, ReplyError};
+use eraft::kv::{Command, ReplyError, ScriptCommand};
 use std::collections::BTreeMap;
 
 /// A round has at most so many commands: what goes together has one budget of work.
@@ -15,8 +16,7 @@ const COMMANDS_MAX: usize = 256;
 /// They have so many bytes together, unless there is only one.
 const ROUND_BYTES: usize = 1024 * 1024;
 /// They change no key. What is published there is not published here.
-const PASSED_OVER: [&[u8]; 6] =
-    [b"PING", b"REPLCONF", b"PUBLISH", b"SPUBLISH", b"SCRIPT", b"FUNCTION"];
+const PASSED_OVER: [&[u8]; 5] = [b"PING", b"REPLCONF", b"PUBLISH", b"SPUBLISH", b"SCRIPT"];
 
 /// Commands that may be carried out in any order.
 pub(super) type Round = Vec<Command>;
@@ -32,6 +32,8 @@ pub(super) struct Stream {
     count: usize,
     bytes: usize,
     rounds: Vec<Round>,
+    /// Changes of libraries. No command waits for them: Redis sends what a function did, not its call.
+    pub(super) functions: Vec<FunctionCommand>,
 }
 
 impl Stream {
@@ -74,6 +76,10 @@ impl Stream {
                     return Ok(());
                 }
                 commands
+            }
+            Parsed::Script(ScriptCommand::Function(change)) => {
+                self.functions.push(*change);
+                return Ok(());
             }
             _ => return Err(ReplyError::err("it is not on keys")),
         };

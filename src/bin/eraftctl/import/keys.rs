@@ -5,6 +5,7 @@ use super::value::{Value, WHOLE_BYTES_MAX};
 use eraft::database::DATABASES;
 use eraft::ids::Bucket;
 use eraft::kv::Command;
+use eraft::kv::functions::{FunctionCommand, Policy};
 use eraft::limits::{PIPELINE_COMMANDS_MAX, VALUE_BYTES_MAX};
 use eraft::rdb::{DumpFile, Part, RdbError, Record, read_value, sealed};
 use eraft::shard::bucket_of;
@@ -57,12 +58,14 @@ impl Reader {
                 Record::Key { database, key, deadline, kind } => {
                     self.read_key(Named { database, name: key }, deadline, kind)?;
                 }
+                // An earlier backup of a chain: the newest has all functions.
+                Record::Functions(_) if self.choice.buckets.is_some() => {}
                 Record::Functions(text) => {
                     let first = text.split(|byte| *byte == b'\n').next().unwrap_or_default();
-                    let library = String::from_utf8_lossy(first);
-                    self.say(Step::Refused(format!(
-                        "the functions of {library:?}: eraft has no FUNCTION yet; EVAL does the same"
-                    )))?;
+                    let line = String::from_utf8_lossy(first).into_owned();
+                    let policy =
+                        if self.choice.replaces { Policy::Replace } else { Policy::Repeat };
+                    self.say(Step::Library { line, load: FunctionCommand::Load(text, policy) })?;
                 }
             }
         }

@@ -57,7 +57,8 @@ impl Point {
     pub(super) fn geohash(self) -> String {
         const LETTERS: &[u8; 32] = b"0123456789bcdefghjkmnpqrstuvwxyz";
         let bits = self.bits(Axis(90.0));
-        let letter = |nth| char::from(LETTERS[(bits >> (2 * DEPTH_MAX - 5 * nth)) as usize % 32]);
+        let letter =
+            |nth: u32| char::from(LETTERS[(bits >> (2 * DEPTH_MAX - 5 * nth)) as usize % 32]);
         (1..=10).map(letter).chain(['0']).collect()
     }
 

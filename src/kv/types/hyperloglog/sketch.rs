@@ -142,8 +142,8 @@ impl Sketch {
     /// The run that begins at this byte, and where the next one does.
     fn run_at(&self, at: usize) -> Option<(Run, usize)> {
         let (value, length, bytes) = match *self.0.get(at..)? {
-            [byte @ ..0x40, ..] => (0, u16::from(byte), 1),
-            [byte @ 0x80.., ..] => ((byte >> 2 & 0x1f) + 1, u16::from(byte & 3), 1),
+            [byte @ 0..=0x3f, ..] => (0, u16::from(byte), 1),
+            [byte @ 0x80..=0xff, ..] => ((byte >> 2 & 0x1f) + 1, u16::from(byte & 3), 1),
             [high, low, ..] => (0, u16::from_be_bytes([high & 0x3f, low]), 2),
             _ => return None,
         };

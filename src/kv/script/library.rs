@@ -1,0 +1,84 @@
+//! The text of a library of functions: its first line, and what it registers when it runs.
+
+use super::host::REDIS_OF_FUNCTIONS;
+use super::registry::{Registry, check_name};
+use super::{FUNCTION_SOURCE, LIMITS, told};
+use crate::kv::eval::SCRIPT_BYTES_MAX;
+use crate::kv::functions::Library;
+use crate::kv::reply::ReplyError;
+use crate::lua::{Host, Limits, Meter, Run, Script, Trouble, Value};
+use bytes::Bytes;
+use std::rc::Rc;
+
+/// What a library may take to register its functions, which it does again before each call. Part of
+/// the replicated state machine.
+const LOAD_LIMITS: Limits = Limits { steps: LIMITS.steps / 20, ..LIMITS };
+
+/// The name of a library, and its instructions.
+pub(in crate::kv) fn compile(text: &[u8]) -> Result<(Bytes, Script), ReplyError> {
+    if text.len() > SCRIPT_BYTES_MAX {
+        return Err(ReplyError::err(format!("library is larger than {SCRIPT_BYTES_MAX} bytes")));
+    }
+    let text =
+        text.strip_prefix(b"#!").ok_or_else(|| ReplyError::err("Missing library metadata"))?;
+    let end = text.iter().position(|byte| *byte == b'\n');
+    // The line end stays, and with it the numbers of lines.
+    let (line, body) =
+        text.split_at(end.ok_or_else(|| ReplyError::err("Invalid library metadata"))?);
+    let name = name_of(&String::from_utf8_lossy(line)).map_err(ReplyError::err)?;
+    let wrong =
+        |wrong| ReplyError::err(format!("Error compiling function: {FUNCTION_SOURCE}:{wrong}"));
+    Ok((name, Script::new(body).map_err(wrong)?))
+}
+
+/// Of `lua name=…`.
+fn name_of(line: &str) -> Result<Bytes, String> {
+    let (engine, rest) = line.split_once(char::is_whitespace).unwrap_or((line, ""));
+    let mut name = None;
+    for word in rest.split_whitespace() {
+        let given = word.split_once('=').filter(|(key, _)| key.eq_ignore_ascii_case("name"));
+        let (_, value) = given.ok_or_else(|| format!("Invalid metadata value given: {word}"))?;
+        if name.replace(value.trim_matches(['"', '\''])).is_some() {
+            return Err("Invalid metadata value, name argument was given multiple times".into());
+        }
+    }
+    let name = name.ok_or("Library name was not given")?.as_bytes();
+    check_name(name)?;
+    if !engine.eq_ignore_ascii_case("lua") {
+        return Err(format!("Engine '{engine}' not found"));
+    }
+    Ok(Bytes::copy_from_slice(name))
+}
+
+/// Runs a library to learn its functions.
+pub(in crate::kv) fn load(text: &Bytes, script: &Script) -> Result<Library, ReplyError> {
+    let mut registry = Registry::default();
+    let run = Run { name: FUNCTION_SOURCE, lists: &[], seed: 0, limits: LOAD_LIMITS };
+    let trouble = script.run(&mut registry, &run, |result| match result.err()? {
+        Trouble::Excess(excess) => Some(format!("ERR FUNCTION LOAD timeout: {excess}")),
+        trouble => Some(told(trouble).0),
+    });
+    if let Some(trouble) = trouble {
+        return Err(ReplyError::err(format!("Error registering functions: {trouble}")));
+    }
+    if registry.functions.is_empty() {
+        return Err(ReplyError::err("No functions registered"));
+    }
+    let functions = registry.functions.into_iter().map(|(name, (function, _))| (name, function));
+    Ok(Library { text: text.clone(), functions: functions.collect() })
+}
+
+impl Host for Registry {
+    fn global(&mut self, name: &[u8]) -> Option<Value> {
+        (name == b"redis").then_some(Value::Library(&REDIS_OF_FUNCTIONS))
+    }
+
+    fn call(
+        &mut self,
+        meter: &Rc<Meter>,
+        name: &str,
+        arguments: Vec<Value>,
+    ) -> Result<Vec<Value>, Trouble> {
+        self.answer(meter, name, &arguments)
+    }
+}
