@@ -5,7 +5,9 @@ use super::answer::Fault;
 use super::keys::NoKeys;
 use super::reply::ReplyError;
 use super::spec::{Spec, flag, lookup, lookup_subcommand};
-use super::types::{awaited, group_of_reader, patience, postpone_restored, reading_patience};
+use super::types::{
+    awaited, group_of_reader, patience, postpone_fields, postpone_restored, reading_patience,
+};
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
@@ -71,10 +73,12 @@ impl Words {
         self.random = random;
     }
 
-    /// Moves the point in time at which its key is to expire, if it names one.
+    /// Moves the point in time at which its key or fields are to expire, if it names one.
     pub fn postpone(&mut self, millis: i64) {
-        if self.spec.name == "restore" {
-            postpone_restored(&mut self.words, millis);
+        match self.spec.name {
+            "restore" => postpone_restored(&mut self.words, millis),
+            "hexpireat" | "hpexpireat" => postpone_fields(&mut self.words, millis),
+            _ => {}
         }
     }
 

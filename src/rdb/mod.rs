@@ -19,7 +19,7 @@ mod writer;
 pub use file::{DumpFile, Record, checksum};
 pub use output::DumpOutput;
 pub use payload::{libraries, opened, sealed};
-pub use reader::read_value;
+pub use reader::{has_expiring_fields, read_value};
 pub use source::Source;
 pub use streams::NodeSizes;
 pub use writer::{Writer, byte_of, version_of};
@@ -62,6 +62,8 @@ pub enum Kind {
     Hash,
     /// A stream.
     Stream,
+    /// A hash with fields that expire.
+    ExpiringHash,
 }
 
 /// A piece of a value, in the order in which they stand there.
@@ -75,6 +77,8 @@ pub enum Part {
     Member(Bytes),
     /// A field of a hash and its value.
     Field(Bytes, Bytes),
+    /// The same, and when it expires: milliseconds since the epoch.
+    ExpiringField(Bytes, Bytes, u64),
     /// A member of a sorted set.
     Scored(Bytes, f64),
     /// An entry of a stream: its id, and fields and values in turns.
@@ -97,7 +101,9 @@ impl Part {
             Self::Text(text) | Self::Element(text) | Self::Member(text) | Self::Scored(text, _) => {
                 text.len()
             }
-            Self::Field(field, value) => field.len() + value.len(),
+            Self::Field(field, value) | Self::ExpiringField(field, value, _) => {
+                field.len() + value.len()
+            }
             Self::Entry(_, pairs) => pairs.iter().map(Bytes::len).sum(),
             Self::Group(name, _) | Self::Consumer(name, _) => name.len(),
             Self::History(_) | Self::Pending(..) => 0,

@@ -51,7 +51,9 @@ fn layout(kind: u8) -> Result<(Kind, Layout), RdbError> {
         20 => (Kind::Set, Layout::Packed(Form::ListPack)),
         21 => (Kind::Stream, Layout::Stream(Version::Third)),
         7 => (Kind::Hash, Layout::Module),
-        22..=25 => (Kind::Hash, Layout::Expiring { packed: kind % 2 == 1, first: kind >= 24 }),
+        22..=25 => {
+            (Kind::ExpiringHash, Layout::Expiring { packed: kind % 2 == 1, first: kind >= 24 })
+        }
         _ => return Err(RdbError::Damaged("the value is of no known type")),
     })
 }
@@ -103,16 +105,8 @@ pub fn read_value<E: From<RdbError>>(
         }
         Layout::Stream(version) => streams::read(version, source, take)?,
         Layout::Expiring { packed, first } => {
-            source.take(if first { 8 } else { 0 })?;
-            for _ in 0..if packed { 0 } else { number(source)? } {
-                number(source)?;
-                text(source)?;
-                text(source)?;
-            }
-            if packed {
-                text(source)?;
-            }
-            return Err(RdbError::Unsupported("it is a hash with fields that expire").into());
+            let first = if first { u64::from_le_bytes(array(source)?) } else { 1 };
+            read_expiring(source, packed, first, take)?;
         }
         Layout::Module => {
             skip_module(source)?;
@@ -120,6 +114,41 @@ pub fn read_value<E: From<RdbError>>(
         }
     }
     Ok(kind)
+}
+
+/// Whether this is a type of hashes whose fields expire.
+#[must_use]
+pub fn has_expiring_fields(kind: u8) -> bool {
+    matches!(layout(kind), Ok((Kind::ExpiringHash, _)))
+}
+
+/// A deadline of 0 is none. Unless fields are packed, 1 stands for `first`, and so on.
+fn read_expiring<E: From<RdbError>>(
+    source: &mut dyn Source,
+    is_packed: bool,
+    first: u64,
+    take: &mut dyn FnMut(Part) -> Result<(), E>,
+) -> Result<(), E> {
+    /// Redis keeps deadlines in 48 bits.
+    const END: u64 = 1 << 48;
+    let part = |field, value, deadline| match deadline {
+        None => Ok(Part::Field(field, value)),
+        Some(deadline @ ..END) => Ok(Part::ExpiringField(field, value, deadline)),
+        Some(_) => Err(RdbError::Damaged("a field expires at no likely time")),
+    };
+    if is_packed {
+        let mut packed = Packed::new(Form::ListPack, text(source)?)?;
+        while let Some(field) = packed.next()? {
+            let (value, deadline) = (packed.expect()?, packed.expect_number()?.cast_unsigned());
+            take(part(field, value, (deadline > 0).then_some(deadline))?)?;
+        }
+        return Ok(());
+    }
+    for _ in 0..number(source)? {
+        let deadline = number(source)?.checked_sub(1).map(|later| first.saturating_add(later));
+        take(part(text(source)?, text(source)?, deadline)?)?;
+    }
+    Ok(())
 }
 
 fn unpack<E: From<RdbError>>(

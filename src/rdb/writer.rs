@@ -1,4 +1,5 @@
-//! A value, written piece by piece, in types that every version of Redis reads; for streams it takes Redis 7.0.
+//! A value, written piece by piece, in types that every version of Redis reads; for streams and
+//! functions it takes Redis 7.0, for fields that expire 7.4.
 
 use super::streams::{Node, NodeSizes};
 use super::{Consumer, Delivery, Group, History, Kind, LIBRARY};
@@ -8,6 +9,8 @@ use bytes::Bytes;
 pub(super) const VERSION: u16 = 9;
 /// … and with them.
 const VERSION_OF_STREAMS: u16 = 10;
+/// The version with fields that expire.
+const VERSION_OF_EXPIRING_FIELDS: u16 = 12;
 
 /// See the module's first lines. Whoever uses it says how many pieces will come before they come.
 #[derive(Debug, Default)]
@@ -29,13 +32,18 @@ pub fn byte_of(kind: Kind) -> u8 {
         Kind::Hash => 4,
         Kind::SortedSet => 5,
         Kind::Stream => 19,
+        Kind::ExpiringHash => 24,
     }
 }
 
 /// The version that has a type.
 #[must_use]
 pub fn version_of(kind: Kind) -> u16 {
-    if kind == Kind::Stream { VERSION_OF_STREAMS } else { VERSION }
+    match kind {
+        Kind::Stream => VERSION_OF_STREAMS,
+        Kind::ExpiringHash => VERSION_OF_EXPIRING_FIELDS,
+        _ => VERSION,
+    }
 }
 
 impl Writer {
@@ -81,6 +89,16 @@ impl Writer {
     pub fn text(&mut self, text: &[u8]) {
         self.number(text.len() as u64);
         self.bytes.extend_from_slice(text);
+    }
+
+    /// When the first field of a hash expires. The number of fields follows.
+    pub fn first_expiry(&mut self, deadline: u64) {
+        self.bytes.extend_from_slice(&deadline.to_le_bytes());
+    }
+
+    /// How many milliseconds later the next field of that hash expires, if it does.
+    pub fn field_expiry(&mut self, later: Option<u64>) {
+        self.number(later.map_or(0, |later| later + 1));
     }
 
     /// The score that follows a member.

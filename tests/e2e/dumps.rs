@@ -15,7 +15,7 @@ pub(crate) fn client(address: &str) -> Client {
 }
 
 /// Sends many commands without waiting for each reply.
-fn send(redis: &mut Client, commands: &[Vec<String>]) {
+pub(crate) fn send(redis: &mut Client, commands: &[Vec<String>]) {
     for together in commands.chunks(200) {
         let bytes = together
             .iter()
@@ -224,9 +224,8 @@ fn what_is_no_dump_file_is_told_so() {
         (b"", "no dump file"),
         (b"REDIS0099", "newer Redis"),
         (b"REDIS0009\0\x01a\x01b", "damage"),
-        // A library of functions, and a hash whose fields expire.
-        (b"REDIS0011\xf5\x0f#!lua name=fun\n\xff\0\0\0\0\0\0\0\0", "FUNCTION"),
-        (b"REDIS0012\x18\x01h\0\0\0\0\0\0\0\0\x01\x05\x01f\x01v\xff\0\0\0\0\0\0\0\0", "expire"),
+        // A library without functions.
+        (b"REDIS0011\xf5\x0f#!lua name=fun\n\xff\0\0\0\0\0\0\0\0", "No functions"),
     ] {
         std::fs::write(&file, content).expect("written");
         let tried = cluster.ctl(&["import", file.to_str().expect("a plain name")]);

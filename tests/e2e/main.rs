@@ -12,9 +12,11 @@ mod chance;
 mod cluster;
 mod counting;
 mod ctl;
+mod functions;
 mod gate;
 mod hand;
 mod keeper;
+mod key_events;
 mod ledger;
 #[path = "../support/linearizability/mod.rs"]
 mod linearizability;

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `redis_script.txt` | the plain port | with our limit on values |
 //! | `redis_keys.txt`, `redis_types.txt`, `redis_streams.txt`, `redis_scripts.txt` | the same | the same |
+//! | `redis_fields.txt` | the same | 7.4: played only to one that is named, `ERAFT_REDIS_74=HOST:PORT`, and emptied |
 //! | `redis_script_cluster.txt` | the cluster port of a node that leads all slots | in cluster mode |
 //! | `redis_script_password.txt` | with a password | the same |
 //!
@@ -52,6 +53,7 @@ const TYPES: Script = Script { file: "redis_types.txt", ..PLAIN };
 const KEYS: Script = Script { file: "redis_keys.txt", ..PLAIN };
 const STREAMS: Script = Script { file: "redis_streams.txt", ..PLAIN };
 const SCRIPTS: Script = Script { file: "redis_scripts.txt", ..PLAIN };
+const FIELDS: Script = Script { file: "redis_fields.txt", ..PLAIN };
 const CLUSTER: Script = Script {
     file: "redis_script_cluster.txt",
     redis: &["--cluster-enabled", "yes"],
@@ -112,6 +114,12 @@ pub(crate) fn sorted(reply: &Reply) -> Reply {
 
 #[test]
 fn redis_gives_these_replies() {
+    if let Ok(address) = std::env::var("ERAFT_REDIS_74") {
+        if std::env::var_os("ERAFT_BLESS").is_some() {
+            bless(&address, &FIELDS);
+        }
+        check("Redis 7.4", &address, &FIELDS);
+    }
     for script in [PLAIN, KEYS, TYPES, STREAMS, SCRIPTS, CLUSTER, PASSWORD] {
         let bus = crate::port::one().to_string();
         let flags = [script.redis, &["--cluster-port", &bus]].concat();
@@ -145,6 +153,7 @@ fn we_give_the_same_replies() {
     check("node 3", &cluster.plain(3), &KEYS);
     check("node 1", &cluster.plain(1), &STREAMS);
     check("node 2", &cluster.plain(2), &SCRIPTS);
+    check("node 3", &cluster.plain(3), &FIELDS);
 }
 
 #[test]
@@ -164,7 +173,7 @@ fn with_a_password_we_give_them_too() {
 
 #[test]
 fn every_command_stands_in_a_script() {
-    let lines: Vec<String> = [PLAIN, KEYS, TYPES, STREAMS, SCRIPTS, CLUSTER, PASSWORD]
+    let lines: Vec<String> = [FIELDS, PLAIN, KEYS, TYPES, STREAMS, SCRIPTS, CLUSTER, PASSWORD]
         .iter()
         .flat_map(Script::load)
         .filter_map(|step| match step {

@@ -17,7 +17,9 @@ const BATCH: u64 = 500;
 
 /// `K` is a key, `D` a key to be written, `V` a value, `M` a member or field, `I` a place, `N` a count, `F` a score,
 /// `B` a bound of scores, `L` one of names, `S` a
-/// stream, `E` the id of an entry, `G` a group, `C` its consumer; `/` stands between words of which one is taken, `?` before a part that may
+/// stream, `E` the id of an entry, `G` a group, `C` its consumer, `H` a HyperLogLog, `T` the type of a bit field,
+/// `O` its offset, `A` an amount, `P` a longitude, `Q` a latitude, `R` a distance;
+/// `/` stands between words of which one is taken, `?` before a part that may
 /// be missing, `*` before one that comes one to four times.
 const COMMANDS: &[&str] = &[
     "SET K V",
@@ -38,6 +40,24 @@ const COMMANDS: &[&str] = &[
     "PERSIST K",
     "EXPIRE K 1000",
     "GETBIT K N",
+    "SETBIT K O 0/1",
+    "SETBIT bits O/900000 0/1",
+    "GETBIT bits O",
+    "BITCOUNT K/bits ?I_I ?BIT/BYTE",
+    "BITPOS K/bits 0/1 ?I ?I_BIT/BYTE",
+    "BITOP AND/OR/XOR/NOT K K ?K",
+    "BITFIELD K/bits ?OVERFLOW_WRAP/SAT/FAIL *SET/INCRBY_T_O_A GET T O",
+    "BITFIELD_RO K/bits *GET_T_O",
+    "PFADD H *M",
+    "PFMERGE H H ?K",
+    "PFCOUNT H H/K",
+    "GET H",
+    "GEOADD places ?NX/XX ?CH *P_Q_M",
+    "GEODIST places M M ?km/mi",
+    "GEOHASH places *M",
+    "GEOSEARCH places FROMLONLAT P Q BYRADIUS R km ASC/DESC ?COUNT_N ?WITHDIST ?WITHHASH",
+    "GEOSEARCH places FROMMEMBER M BYBOX R R km ASC ?WITHDIST",
+    "GEOSEARCHSTORE near places FROMLONLAT P Q BYRADIUS R km",
     "LCS K K ?LEN",
     "DBSIZE",
     "HSET K *M_V",
@@ -153,6 +173,13 @@ fn word(kind: &str, chance: &mut Chance) -> String {
         "K" => chance.pick(&["a", "b", "c", "d", "e", "f"]).to_owned(),
         // All its members have one score, as ranges of names need it.
         "X" => "names".to_owned(),
+        "H" => chance.pick(&["counted", "too"]).to_owned(),
+        "T" => chance.pick(&["u1", "u7", "u63", "i1", "i5", "i16", "i64"]).to_owned(),
+        "O" => chance.below(90).to_string(),
+        "A" => ((chance.below(2_000) as i64 - 1_000) << chance.pick(&[0, 0, 20, 52])).to_string(),
+        "P" => (chance.below(360_000) as f64 / 1e3 - 180.0).to_string(),
+        "Q" => (chance.below(100_000) as f64 / 1e3 - 50.0).to_string(),
+        "R" => chance.below(4_000).to_string(),
         // Few, so that they meet.
         "S" => chance.pick(&["s", "t"]).to_owned(),
         "G" | "C" => format!("{}{}", kind.to_lowercase(), chance.below(2)),

@@ -9,6 +9,7 @@
 
 mod certificates;
 mod codec;
+mod commands;
 mod dumps;
 mod frames;
 mod log;
@@ -76,4 +77,9 @@ fn dump_files_are_read() {
 #[test]
 fn scripts_end() {
     fuzz(1, scripts::scripts);
+}
+
+#[test]
+fn commands_are_answered() {
+    fuzz(10, commands::commands);
 }

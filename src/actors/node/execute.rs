@@ -12,6 +12,9 @@ use crate::limits;
 use crate::net::message::{AdminResponse, Ask, Outcome, Work};
 use crate::time::UnixMillis;
 
+/// Up to this feature level, clients see to it themselves that the cluster knows their commands.
+const CHECKED_BY_CLIENTS: u32 = 6;
+
 /// Answers with an outcome for each.
 pub(super) async fn execute(router: &Router, asks: Vec<Ask>) -> AdminResponse {
     if asks.len() > limits::PIPELINE_COMMANDS_MAX {
@@ -22,6 +25,11 @@ pub(super) async fn execute(router: &Router, asks: Vec<Ask>) -> AdminResponse {
         let Some(bucket) = ask.command.bucket() else {
             return AdminResponse::Failed("a command without a key".into());
         };
+        // A node that does not know a command would stop at it.
+        if !ask.command.is_known(CHECKED_BY_CLIENTS) && !router.has(&ask.command).await {
+            let text = "the cluster does not have this command before `eraftctl upgrade`";
+            return AdminResponse::Failed(text.into());
+        }
         units.push((Target::Bucket(bucket), Work::Keys(vec![ask])));
     }
     let mut outcomes = submit(router, units.clone()).await;

@@ -13,13 +13,18 @@
 //! | sorted set | score, as 8 bytes in its order, member → nothing; unless that tree has one node, a second one: hash 48 bit BE, member → score |
 //!
 //! Between the bytes and the first tree of a stream or a text stands its [`History`].
+//! A hash with [fields that expire](super::Fields) has a kind of its own, and there the first deadline.
 //!
 //! All trees of a key share its id and the numbers of their nodes. While the roots are the only nodes, the
 //! id is 0.
 
 use crate::kv::answer::Fault;
 use crate::kv::tree::{Nodes, Reader, Tree, Trunk, Writer, number, put_number};
+use crate::time::UnixMillis;
 use bytes::Bytes;
+
+/// The first byte of a hash with fields that expire.
+const EXPIRING_HASH: u8 = 7;
 
 /// What a key holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -44,6 +49,9 @@ impl Kind {
     ];
 
     fn of_byte(byte: u8) -> Option<Self> {
+        if byte == EXPIRING_HASH {
+            return Some(Self::Hash);
+        }
         Self::ALL.iter().find(|(known, ..)| *known == byte).map(|(_, kind, _)| *kind)
     }
 
@@ -61,6 +69,8 @@ pub(in crate::kv) struct Head {
     pub(in crate::kv) id: u64,
     /// Bytes of its nodes.
     pub(in crate::kv) bytes: u64,
+    /// Of a hash, when the first field expires.
+    pub(in crate::kv) first_expiry: Option<UnixMillis>,
 }
 
 impl Head {
@@ -68,7 +78,13 @@ impl Head {
         let mut at = 1;
         let kind = Kind::of_byte(*value.first()?)?;
         let (id, _next) = (number(value, &mut at)?, number(value, &mut at)?);
-        Some(Self { kind, id, bytes: number(value, &mut at)? })
+        let bytes = number(value, &mut at)?;
+        let first_expiry = if value[0] == EXPIRING_HASH {
+            Some(UnixMillis(number(value, &mut at)?))
+        } else {
+            None
+        };
+        Some(Self { kind, id, bytes, first_expiry })
     }
 }
 
@@ -78,11 +94,15 @@ pub(in crate::kv) struct Collection {
     kind: Kind,
     trunk: Trunk,
     main: Tree,
-    /// Of a sorted set, the scores by member, unless the main tree has one node; of a stream its groups.
+    /// Of a sorted set, the scores by member, unless the main tree has one node; of a stream its groups;
+    /// of a hash the deadlines of fields.
     index: Option<Tree>,
     /// Of a stream.
     history: History,
-    is_history_changed: bool,
+    /// Of a hash, when the first field expires.
+    first_expiry: Option<UnixMillis>,
+    /// One of these two has changed.
+    is_head_changed: bool,
 }
 
 /// What a stream remembers of its entries, also of those that have gone.
@@ -125,7 +145,8 @@ impl Collection {
             main: Tree::default(),
             index: None,
             history: History::default(),
-            is_history_changed: false,
+            first_expiry: None,
+            is_head_changed: false,
         }
     }
 
@@ -135,20 +156,28 @@ impl Collection {
         let kind = Kind::of_byte(*value.first()?)?;
         let mut next = || number(value, &mut at);
         let trunk = Trunk::new(next()?, next()?, next()?);
+        let first_expiry = if value[0] == EXPIRING_HASH {
+            Some(UnixMillis(number(value, &mut at)?))
+        } else {
+            None
+        };
         let history = match kind {
             Kind::Stream | Kind::Text => History::read(value, &mut at)?,
             _ => History::default(),
         };
         let main = Tree::read(value, &mut at)?;
         let index = if at < value.len() { Some(Tree::read(value, &mut at)?) } else { None };
-        Some(Self { kind, trunk, main, index, history, is_history_changed: false })
+        Some(Self { kind, trunk, main, index, history, first_expiry, is_head_changed: false })
     }
 
     /// The value of its key's row, which begins with what is there already.
     pub(in crate::kv) fn write(&self, row: &mut Vec<u8>) {
         let (byte, ..) = Kind::ALL.iter().find(|(_, kind, _)| *kind == self.kind).expect("all");
-        row.push(*byte);
+        row.push(if self.first_expiry.is_some() { EXPIRING_HASH } else { *byte });
         self.trunk.write(row);
+        if let Some(first) = self.first_expiry {
+            put_number(first.0, row);
+        }
         if matches!(self.kind, Kind::Stream | Kind::Text) {
             self.history.write(row);
         }
@@ -170,6 +199,7 @@ impl Collection {
             (Kind::List, false) => "quicklist",
             (Kind::Hash | Kind::Set, false) => "hashtable",
             (Kind::SortedSet, false) => "skiplist",
+            (Kind::Hash, true) if self.first_expiry.is_some() => "listpackex",
             (_, true) => "listpack",
         }
     }
@@ -189,8 +219,17 @@ impl Collection {
     }
 
     pub(in crate::kv) fn set_history(&mut self, history: History) {
-        self.is_history_changed |= history != self.history;
+        self.is_head_changed |= history != self.history;
         self.history = history;
+    }
+
+    pub(in crate::kv) fn first_expiry(&self) -> Option<UnixMillis> {
+        self.first_expiry
+    }
+
+    pub(super) fn set_first_expiry(&mut self, first: Option<UnixMillis>) {
+        self.is_head_changed |= first != self.first_expiry;
+        self.first_expiry = first;
     }
 
     /// Bytes of all its elements, about.
@@ -220,7 +259,7 @@ impl Collection {
 
     /// Whether it differs from what was read.
     pub(in crate::kv) fn is_changed(&self) -> bool {
-        self.is_history_changed
+        self.is_head_changed
             || self.trunk.is_changed()
             || self.main.is_changed()
             || self.index.as_ref().is_some_and(Tree::is_changed)

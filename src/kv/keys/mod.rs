@@ -3,6 +3,7 @@
 //! anything.
 
 mod collection;
+mod fields;
 mod text;
 
 use crate::kv::answer::{Answer, DamagedRow, Fault};
@@ -13,6 +14,7 @@ use crate::kv::tree::Nodes;
 use crate::time::UnixMillis;
 use bytes::Bytes;
 pub(in crate::kv) use collection::{Collection, Head, Kind};
+pub(in crate::kv) use fields::Fields;
 pub(in crate::kv) use text::{Text, WHOLE_BYTES_MAX, length_of, overwrite};
 
 /// Carries a command out: its words, the name first.
@@ -34,6 +36,12 @@ pub(in crate::kv) trait Ground: Nodes {
 
     /// The present time.
     fn time(&self) -> UnixMillis;
+
+    /// The replicated time, by which things expire. For a read it may be earlier.
+    fn applied_time(&self) -> UnixMillis;
+
+    /// A point in time as the nodes' clocks tell it. For replies of reads only: replicas differ in it.
+    fn by_clocks(&self, time: UnixMillis) -> u64;
 
     /// Bytes that the reply may have.
     fn room(&self) -> usize;
@@ -213,6 +221,14 @@ impl Entry {
         Ok(())
     }
 
+    /// Its fields, if it has a hash.
+    pub(in crate::kv) fn fields<'a>(
+        &'a mut self,
+        ground: &'a dyn Ground,
+    ) -> Result<Option<Fields<'a>>, Fault> {
+        Ok(self.find(Kind::Hash)?.map(|held| fields_of(held, ground)))
+    }
+
     /// Its collection, if it has one of this kind.
     pub(in crate::kv) fn find(&mut self, kind: Kind) -> Result<Option<&mut Collection>, Fault> {
         if self.value().is_none() {
@@ -242,6 +258,11 @@ impl Entry {
             _ => Err(ReplyError::wrong_type().into()),
         }
     }
+}
+
+/// The fields of a hash as they are now.
+pub(in crate::kv) fn fields_of<'a>(held: &'a mut Collection, ground: &'a dyn Ground) -> Fields<'a> {
+    Fields { held, nodes: ground, time: ground.applied_time() }
 }
 
 /// The elements of a reply, no more of them than fit; none if they go elsewhere.

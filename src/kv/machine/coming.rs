@@ -245,7 +245,7 @@ impl Machine {
         let row = self.layout.data(bucket, epoch, key_hash(&self.meta.hash_key, key), key);
         let before = if fresh { None } else { rows.get(&row) };
         let before = before.map(|value| Held::read(&value)).transpose()?;
-        if let Some(deadline) = before.as_ref().and_then(|held| held.deadline) {
+        if let Some(deadline) = before.as_ref().and_then(Held::due) {
             rows.delete(self.layout.due(deadline, &row));
         }
         let bytes = |held: &Held| Ok(key.len() as u64 + held.bytes()?);
@@ -254,14 +254,11 @@ impl Machine {
         if counted.is_some() || counts.is_some() {
             self.count(rows, bucket, &row, counted, counts);
         }
+        if let Some(due) = now.as_ref().and_then(Held::due) {
+            self.put_due(rows, due, &row);
+        }
         match now {
             Some(Held { deadline, is_collection, value }) => {
-                if let Some(deadline) = deadline {
-                    rows.put(self.layout.due(deadline, &row), Bytes::new());
-                    self.next_due = Some(self.next_due.map_or(deadline, |next| next.min(deadline)));
-                    // It may be over here already.
-                    self.swept = self.swept.min(deadline);
-                }
                 let mut stored = begin_value(deadline, is_collection, value.len());
                 stored.extend_from_slice(&value);
                 self.budget.wrote(row.len() + stored.len());

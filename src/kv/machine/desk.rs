@@ -75,7 +75,7 @@ impl Machine {
         }
     }
 
-    fn write_entry(&mut self, rows: &mut impl Rows, slot: Slot, mut entry: Entry) {
+    pub(super) fn write_entry(&mut self, rows: &mut impl Rows, slot: Slot, mut entry: Entry) {
         let is_there = entry.value().is_some();
         let deadline = entry.deadline();
         match entry.take_value() {

@@ -40,6 +40,8 @@ struct Here<'a, R> {
     home: (Bucket, Epoch),
     hash_key: &'a [u8; 16],
     time: UnixMillis,
+    applied_time: UnixMillis,
+    ahead: i64,
     room: usize,
     text_bytes_max: u64,
     work: &'a Cell<u64>,
@@ -68,6 +70,14 @@ impl<R: Rows> Ground for Here<'_, R> {
 
     fn time(&self) -> UnixMillis {
         self.time
+    }
+
+    fn applied_time(&self) -> UnixMillis {
+        self.applied_time
+    }
+
+    fn by_clocks(&self, time: UnixMillis) -> u64 {
+        time.0.saturating_add_signed(self.ahead.saturating_neg())
     }
 
     fn room(&self) -> usize {
@@ -195,6 +205,8 @@ impl Machine {
             home,
             hash_key: &self.meta.hash_key,
             time,
+            applied_time: self.meta.time,
+            ahead: self.ahead,
             room: budget.room(),
             text_bytes_max: self.meta.value_bytes_max,
             work: &self.work,

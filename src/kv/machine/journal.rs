@@ -70,6 +70,14 @@ impl Journal {
         self.changed(Class::Expired, "expired", key);
     }
 
+    pub(super) fn fields_expired(&self, key: &[u8], count: u64, is_there: bool) {
+        self.notices.borrow_mut().expired_fields += count;
+        self.changed(Class::Hash, "hexpired", key);
+        if !is_there {
+            self.event(Class::Generic, "del", key);
+        }
+    }
+
     /// A read has looked for a key.
     pub(super) fn looked(&self, key: &[u8], is_found: bool) {
         if is_found {

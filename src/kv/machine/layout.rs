@@ -17,7 +17,7 @@
 //!
 //! Bit 0 of the flags: there is a deadline. Bit 1: the value is a collection (see `kv::keys`).
 //! A due row is only a hint: it counts if the data row it names is there, in the bucket's living epoch,
-//! with the same deadline.
+//! with the same deadline. A key has one, for itself or for its first field to expire.
 
 use super::fault::DamagedRow;
 use crate::ids::{Bucket, Epoch, GroupId};
@@ -166,6 +166,11 @@ pub(super) struct Held {
     pub(super) value: Bytes,
 }
 
+/// The earlier of two deadlines; `None` is never.
+pub(super) fn earlier(one: Option<UnixMillis>, other: Option<UnixMillis>) -> Option<UnixMillis> {
+    one.into_iter().chain(other).min()
+}
+
 /// Bytes of a data row besides key and value.
 pub(super) fn row_overhead(deadline: Option<UnixMillis>) -> usize {
     BEFORE_KEY + value_header(deadline)
@@ -236,6 +241,12 @@ impl Held {
             return Ok(None);
         }
         Collection::read(&self.value).map(Some).ok_or(DamagedRow("collections"))
+    }
+
+    /// When the sweep has to look at it: it expires then, or one of its fields.
+    pub(super) fn due(&self) -> Option<UnixMillis> {
+        let head = if self.is_collection { Head::read(&self.value) } else { None };
+        earlier(self.deadline, head.and_then(|head| head.first_expiry))
     }
 
     /// Whether it counts at this time.

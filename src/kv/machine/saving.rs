@@ -51,6 +51,7 @@ impl Machine {
         let cut = Cell::new(Cut::Keys);
         let mut some = |bytes: &mut Vec<u8>| pass(bytes, cut.get());
         let mut out = Out::new(&mut some);
+        out.ahead = ahead;
         if self.buckets.served(HOME).is_ok() {
             // A machine that was opened to be read does not have them in memory.
             let functions =
@@ -79,7 +80,6 @@ impl Machine {
                     rows,
                     (bucket, state.epoch),
                     (row, value),
-                    ahead,
                     &mut database,
                     &mut out,
                 );
@@ -107,7 +107,6 @@ impl Machine {
         rows: &impl Rows,
         home: (Bucket, Epoch),
         (row, value): (&[u8], Bytes),
-        ahead: i64,
         database: &mut Option<u8>,
         out: &mut Out<'_>,
     ) -> Result<bool, Fault> {
@@ -120,7 +119,7 @@ impl Machine {
             out.writer.database(number);
             *database = Some(number);
         }
-        let deadline = held.deadline.map(|at| at.0.saturating_add_signed(-ahead));
+        let deadline = held.deadline.map(|at| at.0.saturating_add_signed(-out.ahead));
         self.dump_key(rows, home, (key, deadline), held, out).map(|()| true)
     }
 }

@@ -4,7 +4,7 @@
 use super::buckets::Ownership;
 use super::fault::{DamagedRow, Fault};
 use super::journal::Presence;
-use super::layout::{Held, begin_value, data_key};
+use super::layout::{Held, begin_value, data_key, earlier};
 use super::marks::What;
 use super::state::Machine;
 use crate::ids::{Bucket, Epoch};
@@ -34,6 +34,8 @@ pub(super) struct Slot {
 #[derive(Clone, Copy, Debug)]
 struct Stored {
     deadline: Option<UnixMillis>,
+    /// Of a hash, when the first field expires.
+    first_expiry: Option<UnixMillis>,
     /// Of a collection with its nodes.
     value_bytes: u64,
     /// The tree that belongs to it; 0: none.
@@ -42,12 +44,17 @@ struct Stored {
 
 impl Stored {
     fn of(held: &Held) -> Result<Self, DamagedRow> {
-        let (mut value_bytes, mut tree) = (held.value.len() as u64, 0);
+        let (mut value_bytes, mut tree, mut first_expiry) = (held.value.len() as u64, 0, None);
         if held.is_collection {
             let head = Head::read(&held.value).ok_or(DamagedRow("collections"))?;
             (value_bytes, tree) = (value_bytes + head.bytes, head.id);
+            first_expiry = head.first_expiry;
         }
-        Ok(Self { deadline: held.deadline, value_bytes, tree })
+        Ok(Self { deadline: held.deadline, first_expiry, value_bytes, tree })
+    }
+
+    fn due(self) -> Option<UnixMillis> {
+        earlier(self.deadline, self.first_expiry)
     }
 }
 
@@ -201,7 +208,8 @@ impl Machine {
         let mut row = begin_value(deadline, false, value_bytes);
         parts.iter().for_each(|part| row.extend_from_slice(part));
         self.abandon_tree(rows, &slot);
-        let stored = Stored { deadline, value_bytes: value_bytes as u64, tree: 0 };
+        let stored =
+            Stored { deadline, first_expiry: None, value_bytes: value_bytes as u64, tree: 0 };
         self.write(rows, slot, stored, row);
     }
 
@@ -216,7 +224,9 @@ impl Machine {
     ) {
         let mut row = begin_value(deadline, true, value.len());
         row.extend_from_slice(value);
-        let stored = Stored { deadline, value_bytes: value.len() as u64 + node_bytes, tree: 0 };
+        let first_expiry = Head::read(value).and_then(|head| head.first_expiry);
+        let value_bytes = value.len() as u64 + node_bytes;
+        let stored = Stored { deadline, first_expiry, value_bytes, tree: 0 };
         self.write(rows, slot, stored, row);
     }
 
@@ -275,8 +285,9 @@ impl Machine {
         self.journal.written(slot.key(), slot.presence, after.is_some());
         let bytes = |stored: Stored| slot.key_bytes + stored.value_bytes;
         self.count(rows, slot.bucket, &slot.row, slot.stored.map(bytes), after.map(bytes));
-        let before = slot.stored.and_then(|stored| stored.deadline);
-        let after = after.and_then(|stored| stored.deadline);
+        let deadline = after.and_then(|stored| stored.deadline);
+        assert!(deadline.is_none_or(|at| at > self.meta.time), "what is over is not written");
+        let (before, after) = (slot.stored.and_then(Stored::due), after.and_then(Stored::due));
         if before == after {
             return;
         }
@@ -284,10 +295,15 @@ impl Machine {
             rows.delete(self.layout.due(deadline, &slot.row));
         }
         if let Some(deadline) = after {
-            assert!(deadline > self.meta.time, "what is over is not written");
-            rows.put(self.layout.due(deadline, &slot.row), Bytes::new());
-            self.next_due = Some(self.next_due.map_or(deadline, |next| next.min(deadline)));
+            self.put_due(rows, deadline, &slot.row);
         }
+    }
+
+    /// Lets the sweep look at a data row then, which may have passed already.
+    pub(super) fn put_due(&mut self, rows: &mut impl Rows, due: UnixMillis, data_row: &[u8]) {
+        rows.put(self.layout.due(due, data_row), Bytes::new());
+        self.next_due = earlier(self.next_due, Some(due));
+        self.swept = self.swept.min(due);
     }
 
     /// A data row is written or removed: what it counted before and what it counts now, in bytes. Every
@@ -308,7 +324,8 @@ impl Machine {
         }
     }
 
-    /// Removes the row that a due row names, if it still has this deadline.
+    /// Removes the row that a due row names, if it still has this deadline. Answers whether it is
+    /// a hash that is left to be looked at for its fields.
     pub(super) fn remove_due(
         &mut self,
         rows: &mut impl Rows,
@@ -316,12 +333,16 @@ impl Machine {
         data_row: Vec<u8>,
         key_bytes: u64,
         deadline: UnixMillis,
-    ) -> Result<(), DamagedRow> {
-        let Some(value) = rows.get(&data_row) else { return Ok(()) };
+    ) -> Result<bool, DamagedRow> {
+        let Some(value) = rows.get(&data_row) else { return Ok(false) };
         let held = Held::read(&value)?;
         // A collection's may have been postponed.
         let is_over = held.is_collection && held.deadline.is_some() && !held.is_live(deadline);
-        if held.deadline == Some(deadline) || is_over {
+        let has_fields_due = held.due() != held.deadline && held.due() <= Some(self.meta.time);
+        if has_fields_due && held.is_live(self.meta.time) {
+            return Ok(true);
+        }
+        if held.deadline == Some(deadline) || is_over || has_fields_due {
             let stored = Stored::of(&held)?;
             let before = key_bytes + stored.value_bytes;
             // Of a bucket that is coming, the source tells.
@@ -332,6 +353,6 @@ impl Machine {
             self.abandon(rows, bucket, stored.tree);
             rows.delete(data_row);
         }
-        Ok(())
+        Ok(false)
     }
 }

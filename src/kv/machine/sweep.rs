@@ -7,12 +7,15 @@ use super::buckets::Ownership;
 use super::fault::DamagedRow;
 use super::layout::{Held, due_deadline, due_place};
 use super::state::Machine;
+use crate::ids::Bucket;
+use crate::kv::keys::{Entry, Fields, Value};
 use crate::rows::Rows;
 use crate::time::UnixMillis;
-use bytes::Bytes;
 
 /// Due rows that one entry may remove.
 const DUE_PER_ENTRY: usize = 64;
+/// Fields of hashes that one entry may remove.
+const FIELDS_PER_ENTRY: u64 = 4_096;
 
 /// How long a collection that is still being copied outlives its deadline at least, milliseconds.
 const POSTPONED_MILLIS: u64 = 1_000;
@@ -41,44 +44,75 @@ impl Machine {
             due.push(row.to_vec());
             true
         });
-        for row in due {
-            let (bucket, epoch, hash, key) = due_place(&row)?;
-            let living = self.buckets.get(bucket).ok_or(DamagedRow("deadlines"))?;
-            // What has left is not touched: it may still be copied as it was handed off. What is coming
-            // may go: when it is served, the time is not before this.
-            if living.ownership != Ownership::Left && living.epoch == epoch {
-                let data_row = self.layout.data(bucket, epoch, hash, key);
-                let deadline = due_deadline(&row)?;
-                if living.ownership == Ownership::Coming
-                    && let Some(later) = self.postpone(rows, &data_row, time)?
-                {
-                    next = Some(next.unwrap_or(Ok(later)).map(|next| next.min(later)));
-                    rows.delete(row);
-                    continue;
-                }
-                self.remove_due(rows, bucket, data_row, key.len() as u64, deadline)?;
-            }
-            rows.delete(row);
-        }
         self.next_due = next.transpose()?;
         self.swept = self.next_due.map_or(time, |next| next.min(time));
+        let share = FIELDS_PER_ENTRY / due.len().max(1) as u64;
+        due.iter().try_for_each(|row| self.sweep_row(rows, row, time, share))
+    }
+
+    /// Removes a due row and what it names: a key, or at most so many fields.
+    fn sweep_row(
+        &mut self,
+        rows: &mut impl Rows,
+        row: &[u8],
+        time: UnixMillis,
+        fields_max: u64,
+    ) -> Result<(), DamagedRow> {
+        rows.delete(row.to_vec());
+        let (bucket, epoch, hash, key) = due_place(row)?;
+        let living = self.buckets.get(bucket).ok_or(DamagedRow("deadlines"))?;
+        // What has left is not touched: it may still be copied as it was handed off. What is coming
+        // may go: when it is served, the time is not before this.
+        if living.ownership == Ownership::Left || living.epoch != epoch {
+            return Ok(());
+        }
+        let data_row = self.layout.data(bucket, epoch, hash, key);
+        if living.ownership == Ownership::Coming && self.postpone(rows, &data_row, time)? {
+            return Ok(());
+        }
+        if self.remove_due(rows, bucket, data_row.clone(), key.len() as u64, due_deadline(row)?)? {
+            self.sweep_fields(rows, bucket, (&data_row, key), fields_max)?;
+        }
+        Ok(())
+    }
+
+    fn sweep_fields(
+        &mut self,
+        rows: &mut impl Rows,
+        bucket: Bucket,
+        (data_row, key): (&[u8], &[u8]),
+        most: u64,
+    ) -> Result<(), DamagedRow> {
+        const DAMAGED: DamagedRow = DamagedRow("hashes");
+        let mut slot = self.load(rows, bucket, data_row.to_vec(), key.len())?;
+        let held = slot.live.take().ok_or(DAMAGED)?;
+        let mut hash = held.collection()?.ok_or(DAMAGED)?;
+        let (nodes, time) = (&self.parts(&*rows, bucket), self.meta.time);
+        let count = Fields { held: &mut hash, nodes, time }.purge(most).map_err(|_| DAMAGED)?;
+        self.journal.fields_expired(key, count, hash.is_there());
+        let left = hash.first_expiry().filter(|first| *first <= time);
+        self.write_entry(rows, slot, Entry::new(Value::Collection(Box::new(hash)), held.deadline));
+        // Their due row may be the one that has just gone.
+        if let Some(due) = left {
+            self.put_due(rows, due, data_row);
+        }
         Ok(())
     }
 
     /// A collection that is coming may still be prolonged or get another name where it comes from: then it
     /// needs its nodes. So it waits until then, to be removed when its bucket is served.
     fn postpone(
-        &self,
+        &mut self,
         rows: &mut impl Rows,
         data_row: &[u8],
         time: UnixMillis,
-    ) -> Result<Option<UnixMillis>, DamagedRow> {
+    ) -> Result<bool, DamagedRow> {
         let held = rows.get(data_row).map(|value| Held::read(&value)).transpose()?;
-        let is_due = |held: &Held| held.is_collection && !held.is_live(time);
-        let later = held.filter(is_due).map(|_| UnixMillis(time.0 + POSTPONED_MILLIS));
-        if let Some(later) = later {
-            rows.put(self.layout.due(later, data_row), Bytes::new());
+        let due = held.filter(|held| held.is_collection).and_then(|held| held.due());
+        let is_due = due.is_some_and(|due| due <= time);
+        if is_due {
+            self.put_due(rows, UnixMillis(time.0 + POSTPONED_MILLIS), data_row);
         }
-        Ok(later)
+        Ok(is_due)
     }
 }

@@ -17,7 +17,7 @@ use crate::time::UnixMillis;
 use bytes::Bytes;
 
 /// Parts as they are stored.
-struct Stored<'a, R> {
+pub(super) struct Stored<'a, R> {
     rows: &'a R,
     layout: Layout,
     home: (Bucket, Epoch),
@@ -41,7 +41,8 @@ pub(super) fn whole(held: &Held, nodes: &dyn Nodes) -> Result<Option<Bytes>, Fau
 }
 
 impl Machine {
-    fn parts<'a, R: Rows>(&self, rows: &'a R, bucket: Bucket) -> Stored<'a, R> {
+    /// The nodes of a bucket's trees.
+    pub(super) fn parts<'a, R: Rows>(&self, rows: &'a R, bucket: Bucket) -> Stored<'a, R> {
         let epoch = self.buckets.get(bucket).unwrap_or_default().epoch;
         Stored { rows, layout: self.layout, home: (bucket, epoch) }
     }

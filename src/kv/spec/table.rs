@@ -15,6 +15,7 @@ const FAMILIES: &[&[Spec]] = &[
     types::HYPERLOGLOG,
     types::GEO,
     types::HASHES,
+    types::FIELD_EXPIRY,
     types::LISTS,
     types::SETS,
     types::SORTED_SETS,

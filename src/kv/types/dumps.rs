@@ -1,13 +1,14 @@
 //! DUMP and RESTORE: a key's value as Redis writes it.
 
 use super::arguments::{HASH_BYTES, hashed, integer, is, syntax};
+use super::field_expiry;
 use super::out::Out;
 use super::scores::{SCORE_BYTES, Scores, score_of};
 use super::streams::{Restored, dump_stream};
 use super::walk::kept_max;
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
-use crate::kv::keys::{Entry, Ground, Keys, Kind, Text, Value};
+use crate::kv::keys::{Entry, Fields, Ground, Keys, Kind, Text, Value, fields_of};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
 use crate::rdb::{self, Part, RdbError};
@@ -34,6 +35,7 @@ pub(in crate::kv) const COMMANDS: &[Spec] = &[
 pub(in crate::kv) fn kind_of(value: &Value) -> rdb::Kind {
     let Value::Collection(held) = value else { return rdb::Kind::Text };
     match held.kind() {
+        Kind::Hash if held.first_expiry().is_some() => rdb::Kind::ExpiringHash,
         Kind::Hash => rdb::Kind::Hash,
         Kind::List => rdb::Kind::List,
         Kind::Set => rdb::Kind::Set,
@@ -56,6 +58,9 @@ pub(in crate::kv) fn write(
         }
         Value::Collection(held) => held,
     };
+    if let Some(first) = held.first_expiry() {
+        return write_expiring(&fields_of(held, ground), first, out);
+    }
     let kind = held.kind();
     match kind {
         Kind::Stream => return dump_stream(held, ground, out),
@@ -78,6 +83,22 @@ pub(in crate::kv) fn write(
         }
         out.goes_on()
     })
+}
+
+/// Writes a hash with its deadlines, also those that have passed: who reads it drops these fields.
+fn write_expiring(hash: &Fields<'_>, first: UnixMillis, out: &mut Out<'_>) -> Result<(), Fault> {
+    out.writer.first_expiry(first.0.saturating_add_signed(-out.ahead));
+    out.writer.number(hash.held.len());
+    let mut deadline = Ok(None);
+    hash.held.reader(hash.nodes).walk(0, false, &mut |element| {
+        deadline = hash.deadline(element.key);
+        let Ok(deadline) = deadline else { return false };
+        out.writer.field_expiry(deadline.map(|deadline| deadline.0.saturating_sub(first.0)));
+        out.writer.text(element.key.get(HASH_BYTES..).unwrap_or_default());
+        out.writer.text(element.value);
+        out.goes_on()
+    })?;
+    deadline.map(drop)
 }
 
 fn dump(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
@@ -180,6 +201,9 @@ fn restore(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
 
 /// The value that is written so.
 fn read(kind: u8, mut source: Bytes, ground: &dyn Ground) -> Result<Value, Fault> {
+    if ground.level() < field_expiry::LEVEL && rdb::has_expiring_fields(kind) {
+        return Err(RdbError::Unsupported("it is a hash with fields that expire").into());
+    }
     let (mut entry, mut text, mut stream) = (Entry::default(), None, Restored::default());
     let (mut bytes, most) = (0_usize, kept_max(ground));
     rdb::read_value(kind, &mut source, &mut |part| {
@@ -199,6 +223,12 @@ fn read(kind: u8, mut source: Bytes, ground: &dyn Ground) -> Result<Value, Fault
             Part::Field(field, value) => {
                 let mut fields = entry.make(Kind::Hash)?.writer(ground);
                 fields.set(&hashed(ground, &field), &value).map(drop)
+            }
+            Part::ExpiringField(field, value, deadline) => {
+                let (mut fields, key) =
+                    (fields_of(entry.make(Kind::Hash)?, ground), hashed(ground, &field));
+                fields.set(&key, &value)?;
+                fields.set_deadline(&key, Some(UnixMillis(deadline)))
             }
             Part::Scored(member, score) => {
                 Scores::make(&mut entry, ground)?.put(&member, score).map(drop)

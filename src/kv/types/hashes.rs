@@ -1,18 +1,19 @@
 //! Hashes: fields with values.
 
 use super::arguments::{
-    HASH_BYTES, Sample, Scan, arity, count, hashed, integer, is, look, paired, syntax,
+    HASH_BYTES, Sample, Scan, arity, count, hashed, integer, is, paired, syntax,
 };
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::decimal;
 use crate::kv::events::Class;
-use crate::kv::keys::{Collection, Gathered, Ground, Keys, Kind, Run};
+use crate::kv::keys::{Fields, Gathered, Ground, Keys, Kind, Run, fields_of};
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
 use crate::kv::tree::Element;
 use bytes::Bytes;
 use flag::{DENYOOM, FAST, READONLY, WRITE};
+use std::cell::Cell;
 
 const READ: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RO", "access"])];
 const LENGTH: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RO"])];
@@ -65,35 +66,46 @@ fn value_of(element: &Element<'_>) -> Reply {
     Reply::Bulk(element.value())
 }
 
-fn get(hash: &Collection, ground: &dyn Ground, field: &Bytes) -> Result<Option<Bytes>, Fault> {
-    hash.reader(ground).get(&hashed(ground, field))
+fn get(hash: &Fields<'_>, ground: &dyn Ground, field: &Bytes) -> Result<Option<Bytes>, Fault> {
+    hash.get(&hashed(ground, field))
+}
+
+/// What is told of a hash that is there, or this of none.
+fn look(
+    keys: &mut dyn Keys,
+    key: &Bytes,
+    none: Reply,
+    tell: impl FnOnce(&Fields<'_>, &dyn Ground) -> Answer,
+) -> Answer {
+    let (entry, ground) = keys.open(key)?;
+    entry.fields(ground)?.map_or(Ok(none), |hash| tell(&hash, ground))
 }
 
 fn hget(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    look(keys, &words[1], Kind::Hash, Reply::Nil, |hash, ground| {
+    look(keys, &words[1], Reply::Nil, |hash, ground| {
         Ok(get(hash, ground, &words[2])?.map_or(Reply::Nil, Reply::Bulk))
     })
 }
 
 fn hexists(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    look(keys, &words[1], Kind::Hash, Reply::Integer(0), |hash, ground| {
+    look(keys, &words[1], Reply::Integer(0), |hash, ground| {
         Ok(Reply::flag(get(hash, ground, &words[2])?.is_some()))
     })
 }
 
 fn hstrlen(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    look(keys, &words[1], Kind::Hash, Reply::Integer(0), |hash, ground| {
+    look(keys, &words[1], Reply::Integer(0), |hash, ground| {
         Ok(count(get(hash, ground, &words[2])?.map_or(0, |value| value.len() as u64)))
     })
 }
 
 fn hlen(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    look(keys, &words[1], Kind::Hash, Reply::Integer(0), |hash, _| Ok(count(hash.len())))
+    look(keys, &words[1], Reply::Integer(0), |hash, _| Ok(count(hash.len()?)))
 }
 
 fn hmget(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let nothing = Reply::Array(vec![Reply::Nil; words.len() - 2]);
-    look(keys, &words[1], Kind::Hash, nothing, |hash, ground| {
+    look(keys, &words[1], nothing, |hash, ground| {
         let mut found = Gathered::new(ground);
         for field in &words[2..] {
             if !found.push(get(hash, ground, field)?.map_or(Reply::Nil, Reply::Bulk)) {
@@ -105,9 +117,9 @@ fn hmget(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
 }
 
 fn list(keys: &mut dyn Keys, words: &[Bytes], show: fn(&Element<'_>) -> Reply) -> Answer {
-    look(keys, &words[1], Kind::Hash, Reply::Array(Vec::new()), |hash, ground| {
+    look(keys, &words[1], Reply::Array(Vec::new()), |hash, ground| {
         let mut found = Gathered::new(ground);
-        hash.reader(ground).walk(0, false, &mut |element| found.push(show(&element)))?;
+        hash.walk(&mut |element| found.push(show(&element)))?;
         Ok(Reply::Array(found.finish()?))
     })
 }
@@ -121,11 +133,9 @@ fn hvals(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
 }
 
 fn hgetall(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    look(keys, &words[1], Kind::Hash, Reply::Map(Vec::new()), |hash, ground| {
+    look(keys, &words[1], Reply::Map(Vec::new()), |hash, ground| {
         let mut found = Gathered::new(ground);
-        hash.reader(ground).walk(0, false, &mut |element| {
-            found.push(field_of(&element)) && found.push(value_of(&element))
-        })?;
+        hash.walk(&mut |element| found.push(field_of(&element)) && found.push(value_of(&element)))?;
         Ok(Reply::Map(paired(found.finish()?)))
     })
 }
@@ -133,14 +143,20 @@ fn hgetall(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
 fn hscan(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let scan = Scan::parse(&words[2..])?;
     let (entry, ground) = keys.open(&words[1])?;
-    let hash = entry.find(Kind::Hash)?;
-    scan.step(ground, hash.as_ref().map(|hash| hash.reader(ground)), &|element| {
-        if scan.no_values {
-            vec![field_of(element)]
-        } else {
-            vec![field_of(element), value_of(element)]
+    let Some(hash) = entry.fields(ground)? else { return scan.step(ground, None, &|_| Vec::new()) };
+    let fault = Cell::new(None);
+    let reply = scan.step(ground, Some(hash.held.reader(ground)), &|element| match hash
+        .is_expired(element.key)
+    {
+        Ok(true) => Vec::new(),
+        Ok(false) if scan.no_values => vec![field_of(element)],
+        Ok(false) => vec![field_of(element), value_of(element)],
+        Err(error) => {
+            fault.set(Some(error));
+            Vec::new()
         }
-    })
+    });
+    fault.take().map_or(reply, Err)
 }
 
 fn hrandfield(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
@@ -152,8 +168,16 @@ fn hrandfield(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     };
     let random = keys.random();
     let none = if words.len() > 2 { Reply::Array(Vec::new()) } else { Reply::Nil };
-    look(keys, &words[1], Kind::Hash, none, |hash, ground| {
-        let elements = hash.reader(ground);
+    look(keys, &words[1], none.clone(), |hash, ground| {
+        if hash.len()? == 0 {
+            return Ok(none);
+        }
+        // Fields are drawn by their places, so those that are hidden must not have one.
+        let mut copy = hash.has_expired().then(|| hash.held.clone());
+        if let Some(copy) = &mut copy {
+            fields_of(copy, ground).purge(u64::MAX)?;
+        }
+        let elements = copy.as_ref().unwrap_or(hash.held).reader(ground);
         if with_values {
             let both =
                 |element: &Element<'_>| Reply::Pairs(vec![(field_of(element), value_of(element))]);
@@ -176,7 +200,7 @@ fn write(keys: &mut dyn Keys, words: &[Bytes]) -> Result<u64, Fault> {
         return arity(words);
     }
     let (entry, ground) = keys.open(&words[1])?;
-    let mut hash = entry.make(Kind::Hash)?.writer(ground);
+    let mut hash = fields_of(entry.make(Kind::Hash)?, ground);
     let mut added = 0;
     for [field, value] in pairs {
         added += u64::from(!hash.set(&hashed(ground, field), value)?);
@@ -195,10 +219,10 @@ fn hmset(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
 
 fn hsetnx(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let (entry, ground) = keys.open(&words[1])?;
-    let hash = entry.make(Kind::Hash)?;
-    let is_new = get(hash, ground, &words[2])?.is_none();
+    let mut hash = fields_of(entry.make(Kind::Hash)?, ground);
+    let is_new = get(&hash, ground, &words[2])?.is_none();
     if is_new {
-        hash.writer(ground).set(&hashed(ground, &words[2]), &words[3])?;
+        hash.set(&hashed(ground, &words[2]), &words[3])?;
         ground.notify(Class::Hash, "hset");
     }
     Ok(Reply::flag(is_new))
@@ -206,8 +230,8 @@ fn hsetnx(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
 
 fn hdel(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let (entry, ground) = keys.open(&words[1])?;
-    let Some(hash) = entry.find(Kind::Hash)? else { return Ok(Reply::Integer(0)) };
-    let (mut hash, mut removed) = (hash.writer(ground), 0);
+    let Some(mut hash) = entry.fields(ground)? else { return Ok(Reply::Integer(0)) };
+    let mut removed = 0;
     for field in &words[2..] {
         removed += u64::from(hash.remove(&hashed(ground, field))?);
     }
@@ -223,13 +247,13 @@ fn renew(
     renewed: impl FnOnce(Option<Bytes>) -> Result<String, ReplyError>,
 ) -> Result<String, Fault> {
     let (entry, ground) = keys.open(&words[1])?;
-    let before = match entry.find(Kind::Hash)? {
-        Some(hash) => get(hash, ground, &words[2])?,
+    let before = match entry.fields(ground)? {
+        Some(hash) => get(&hash, ground, &words[2])?,
         None => None,
     };
     let after = renewed(before)?;
-    let mut hash = entry.make(Kind::Hash)?.writer(ground);
-    hash.set(&hashed(ground, &words[2]), after.as_bytes())?;
+    let mut hash = fields_of(entry.make(Kind::Hash)?, ground);
+    hash.update(&hashed(ground, &words[2]), after.as_bytes())?;
     ground.notify(Class::Hash, event);
     Ok(after)
 }

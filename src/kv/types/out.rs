@@ -5,13 +5,15 @@ use crate::rdb::Writer;
 /// See the module's first lines.
 pub(in crate::kv) struct Out<'a> {
     pub(in crate::kv) writer: Writer,
+    /// Deadlines are written so many milliseconds earlier than they are kept.
+    pub(in crate::kv) ahead: i64,
     /// Is asked after each element whether to go on, and may take away what there is.
     pass: &'a mut dyn FnMut(&mut Vec<u8>) -> bool,
 }
 
 impl<'a> Out<'a> {
     pub(in crate::kv) fn new(pass: &'a mut dyn FnMut(&mut Vec<u8>) -> bool) -> Self {
-        Self { writer: Writer::default(), pass }
+        Self { writer: Writer::default(), ahead: 0, pass }
     }
 
     /// Whether to go on.

@@ -222,7 +222,7 @@ fn looked_up(
     match (entry.value(), field) {
         (Some(value), None) => value.text(ground).map(Text::whole).transpose(),
         (Some(Value::Collection(held)), Some(field)) if held.kind() == Kind::Hash => {
-            held.reader(ground).get(&hashed(ground, field))
+            entry.fields(ground)?.map_or(Ok(None), |hash| hash.get(&hashed(ground, field)))
         }
         _ => Ok(None),
     }

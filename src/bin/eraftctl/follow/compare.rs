@@ -164,7 +164,9 @@ fn digest(payload: &Bytes) -> Option<u64> {
             Part::Text(text) => xxh3_64(&text),
             Part::Element(element) => xxh3_64_with_seed(&element, place),
             Part::Member(member) => xxh3_64_with_seed(&member, 1 << 32),
-            Part::Field(field, value) => xxh3_64_with_seed(&value, xxh3_64(&field)).rotate_left(1),
+            Part::Field(field, value) | Part::ExpiringField(field, value, _) => {
+                xxh3_64_with_seed(&value, xxh3_64(&field)).rotate_left(1)
+            }
             Part::Scored(member, score) => xxh3_64_with_seed(&member, score.to_bits() | 1),
             Part::Entry(id, pairs) => pairs
                 .iter()

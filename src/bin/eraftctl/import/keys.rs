@@ -89,6 +89,7 @@ impl Reader {
                 too_large = Some(text.len());
                 Ok(())
             }
+            Part::ExpiringField(.., deadline) if is_over(Some(deadline.cast_signed())) => Ok(()),
             part => value.take(part, steps),
         });
         let refusal = match (read, too_large) {

@@ -102,6 +102,17 @@ impl Large {
                 Part::Element(element) => add("RPUSH", [Some(element), None]),
                 Part::Member(member) => add("SADD", [Some(member), None]),
                 Part::Field(field, value) => add("HSET", [Some(field), Some(value)]),
+                Part::ExpiringField(field, value, deadline) => {
+                    commands.push(words([b"HSET", key, &field, &value]));
+                    commands.push(words([
+                        b"HPEXPIREAT",
+                        key,
+                        &word(deadline),
+                        b"FIELDS",
+                        b"1",
+                        &field,
+                    ]));
+                }
                 Part::Scored(member, score) => add("ZADD", [Some(word(score)), Some(member)]),
                 Part::Entry(at, pairs) => {
                     let mut entry = vec!["XADD".into(), key.clone(), id(at)];

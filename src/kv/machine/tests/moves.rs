@@ -1,7 +1,8 @@
 //! Stories of one bucket that moves between two groups.
 
-use super::{Replica, START, b, bulk, del, get, pttl, set, set_for};
+use super::{Replica, START, b, bulk, del, get, pttl, set, set_for, words};
 use crate::ids::{Bucket, Epoch, GroupId, Index};
+use crate::kv::functions::{FunctionCommand, Libraries, Policy};
 use crate::kv::migration::{
     Handoff, IncomingPhase, Item, MoveId, MoveRecord, MoveRefusal, MoveReply, Page, Progress,
     Ranges,
@@ -514,4 +515,39 @@ fn what_comes_is_not_swept_before_its_time_nor_kept_beyond_it() {
     assert_eq!(pair.b.read(&get("{k}1")), bulk("v"));
     assert_eq!(pair.b.read(&get("{k}2")), Reply::Nil);
     assert_eq!((pair.b.machine.stats().keys, pair.b.meta_rows("due")), (1, 0));
+}
+
+#[test]
+fn fields_expire_where_their_bucket_has_gone_unless_they_were_prolonged_meanwhile() {
+    let mut pair = Pair::new();
+    pair.a.run(words("HSET k goes 1 stays 2"));
+    pair.a.run(words("HSET {k}all goes 1"));
+    pair.a.run(words("HPEXPIRE k 50 FIELDS 2 goes stays"));
+    pair.a.run(words("HPEXPIRE {k}all 50 FIELDS 1 goes"));
+    let id = pair.begin(&bucket_ranges("k"));
+    pair.copy_all(id);
+    pair.b.tick(100);
+    pair.a.run(words("HPERSIST k FIELDS 1 stays"));
+    pair.finish(id);
+    assert_eq!(pair.b.read(&words("HKEYS k")), Reply::Array(vec![bulk("stays")]));
+    pair.b.tick(2_000);
+    assert_eq!((pair.b.machine.stats().keys, pair.b.meta_rows("due")), (1, 0));
+}
+
+#[test]
+fn functions_go_along_as_they_are_at_the_hand_off_and_older_ones_are_not_taken() {
+    let mut pair = Pair::new();
+    let id = pair.begin(&Ranges::of([Bucket(0), bucket_of(b"k")]).unwrap());
+    pair.copy_all(id);
+    // More than fits a page beside the last change.
+    let text = format!("#!lua name=l\nredis.register_function('f', type){:2000}", "");
+    assert_eq!(pair.a.run(FunctionCommand::Load(b(&text), Policy::Append).into()), bulk("l"));
+    pair.a.run(set("k", "v"));
+    let wanted = pair.a.read(&FunctionCommand::Dump.into());
+    let handoff = hand_off(&mut pair.a, &pair.b, id);
+    assert_eq!(copy_all(&pair.a, &mut pair.b, id), 2);
+    assert_eq!(pair.b.step(&MoveRecord::Accept { id, handoff }), MoveReply::Done);
+    assert!(matches!(pair.a.run(FunctionCommand::Flush.into()), Reply::Redirect(_)));
+    pair.b.run(FunctionCommand::Adopt(Bucket(0), Libraries::default()).into());
+    assert_eq!(pair.b.reopened().read(&FunctionCommand::Dump.into()), wanted);
 }

@@ -92,3 +92,33 @@ fn a_small_change_of_a_long_text_writes_little() {
     (0..5).for_each(|_| replica.tick(1));
     assert_eq!(replica.rows.rows.keys().filter(|row| row[8] == 3).count(), 0, "its parts are gone");
 }
+
+#[test]
+fn a_bit_of_a_long_text_costs_its_part() {
+    let mut replica = Texts::new(true).0;
+    let mut run = |line| {
+        let before = replica.rows.puts + replica.rows.gets.get();
+        let mut entry = EntryBuilder::new(UnixMillis(replica.time)).of_level(7);
+        entry.push(&words(line), None);
+        let reply = replica.apply(&entry.finish()).pop().unwrap();
+        (reply, replica.rows.puts + replica.rows.gets.get() - before)
+    };
+    assert!(run("SETBIT k 8000000 1").1 > 60);
+    for (line, wanted) in [
+        ("SETBIT k 4000000 1", Reply::Integer(0)),
+        ("GETBIT k 4000000", Reply::Integer(1)),
+        ("BITCOUNT k 499990 500010", Reply::Integer(1)),
+        ("BITPOS k 1 499990", Reply::Integer(4_000_000)),
+        ("BITFIELD k INCRBY u8 4000000 1", Reply::Array(vec![Reply::Integer(129)])),
+        (
+            "BITFIELD k SET u8 0 1 SET u8 9000000 1",
+            crate::kv::ReplyError::value_too_large(1 << 20).into(),
+        ),
+        ("GETBIT k 7", Reply::Integer(0)),
+    ] {
+        let (reply, rows) = run(line);
+        assert_eq!(reply, wanted);
+        assert!(rows <= 12, "{line}: {rows} rows");
+    }
+    replica.check_parts();
+}

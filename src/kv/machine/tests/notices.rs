@@ -1,0 +1,61 @@
+//! What a machine notes. Which event each command has, a real Redis says (`tests/e2e/key_events.rs`).
+
+use super::{Replica, b, get, set, set_for, words};
+use crate::kv::{Command, EventClasses, Interest, Notices};
+
+fn listening() -> Replica {
+    let mut replica = Replica::new();
+    let events = EventClasses::parse(b"AEn").unwrap();
+    replica.machine.set_interest(Interest { events, changes: true });
+    replica
+}
+
+fn events_of(notices: &Notices, key: &str) -> Vec<&'static str> {
+    notices.events.iter().filter(|event| event.key == key).map(|event| event.name).collect()
+}
+
+#[test]
+fn a_key_expires_once_also_if_it_is_written_before_the_sweep_comes() {
+    let (mut heard, mut unheard) = (listening(), Replica::new());
+    for replica in [&mut heard, &mut unheard] {
+        (0..200).for_each(|at| drop(replica.run(set_for(&at.to_string(), "v", 1))));
+        replica.run(set_for("list", "v", 2));
+        replica.run(set_for("text", "v", 2));
+        replica.machine.take_notices();
+        replica.time += 2;
+        replica.run(words("RPUSH list v"));
+        replica.run(set("text", "v"));
+        replica.run(words("HSET hash field v"));
+        replica.run(words("HPEXPIRE hash 1 FIELDS 1 field"));
+        replica.tick(1);
+    }
+    let notices = heard.machine.take_notices();
+    assert_eq!(events_of(&notices, "7"), ["expired"]);
+    assert_eq!(events_of(&notices, "list"), ["expired", "new", "rpush"]);
+    assert_eq!(events_of(&notices, "text"), ["expired", "new", "set"]);
+    assert_eq!(events_of(&notices, "hash"), ["new", "hset", "hexpire", "hexpired", "del"]);
+    assert_eq!(notices.expired, 202);
+    let counts = Notices { expired: 202, expired_fields: 1, ..Notices::default() };
+    assert_eq!(unheard.machine.take_notices(), counts);
+    assert!(heard.dump() == unheard.dump(), "listening changes no row");
+}
+
+#[test]
+fn writes_that_change_something_are_changes_and_reads_are_counted() {
+    let mut replica = listening();
+    for command in [
+        set_for("a", "v", 9),
+        words("SADD s m"),
+        words("SADD s m"),
+        words("SREM s other"),
+        get("a"),
+        get("none"),
+        words("SCARD s"),
+    ] {
+        replica.run(command);
+    }
+    let Notices { changed, all_changed, hits, misses, .. } = replica.machine.take_notices();
+    assert_eq!((changed, all_changed, hits, misses), (vec![b("a"), b("s")], false, 2, 1));
+    replica.run(Command::Flush);
+    assert!(replica.machine.take_notices().all_changed);
+}

@@ -1,0 +1,82 @@
+//! Functions are the cluster's: in every group, after a restart, and in backups. What each command
+//! answers stands in `redis_scripts.txt`.
+
+use crate::cluster::Cluster;
+use crate::dumps::client;
+use crate::gate;
+use crate::outside::{Redis, text};
+use crate::reply::Reply;
+use crate::resp::Client;
+
+fn library(answer: i64) -> String {
+    format!("#!lua name=mine\nredis.register_function('answer', function() return {answer} end)")
+}
+
+/// Keys of all groups.
+fn assert_answers(client: &mut Client, wanted: i64) {
+    for key in 0..20 {
+        assert_eq!(client.line(&format!("FCALL answer 1 {key}")).integer(), wanted);
+    }
+}
+
+fn ctl(cluster: &Cluster, words: &[&str]) {
+    let done = cluster.ctl(words);
+    assert!(done.status.success(), "{words:?}: {}", text(&done));
+}
+
+#[test]
+fn every_group_has_them_also_one_that_joins_later() {
+    let mut cluster = Cluster::start();
+    // As clients of a Redis Cluster do it.
+    for node in 1..=3 {
+        assert_eq!(
+            cluster.cluster_client(node).command(&["FUNCTION", "LOAD", &library(1)]).text(),
+            "mine"
+        );
+    }
+    let mut ours = cluster.client(2);
+    assert_answers(&mut ours, 1);
+    ctl(&cluster, &["join", "3", "--wait"]);
+    assert_answers(&mut ours, 1);
+    // Another group decides from now on.
+    ctl(&cluster, &["leave", "1", "--wait"]);
+    assert_eq!(ours.command(&["FUNCTION", "LOAD", "REPLACE", &library(2)]).text(), "mine");
+    assert_answers(&mut ours, 2);
+    cluster.kill_all();
+    cluster.start_again();
+    assert_answers(&mut cluster.client(1), 2);
+}
+
+#[test]
+fn they_come_from_redis_and_go_back_and_are_in_backups_as_are_deadlines_of_fields() {
+    let Some(redis) = Redis::start() else { return };
+    let cluster = Cluster::start_with(gate::half(), &[]);
+    let (mut theirs, mut ours) = (client(&redis.address), cluster.client(1));
+    let carry = |from: &mut Client, to: &mut Client| {
+        let Reply::Bulk(dump) = from.line("FUNCTION DUMP") else { panic!("no dump") };
+        assert!(from.line("FUNCTION FLUSH").is_ok());
+        assert!(to.try_command(&[b"FUNCTION", b"RESTORE", &dump]).expect("a reply").is_ok());
+        assert_answers(to, 7);
+    };
+    theirs.command(&["FUNCTION", "LOAD", &library(7)]);
+    carry(&mut theirs, &mut ours);
+    carry(&mut ours, &mut theirs);
+    carry(&mut theirs, &mut ours);
+
+    // A large hash is restored in pieces.
+    let hashes = [("small", 1), ("large", 2_000_000)];
+    for (key, bytes) in hashes {
+        ours.command(&["HSET", key, "goes", &"v".repeat(bytes), "stays", "v"]);
+        ours.line(&format!("HEXPIREAT {key} 40000000000 FIELDS 1 goes"));
+    }
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = folder.path().to_str().expect("a plain name");
+    ctl(&cluster, &["backup", folder]);
+    assert!(ours.line("FUNCTION FLUSH").is_ok() && ours.line("FLUSHALL").is_ok());
+    ctl(&cluster, &["restore", folder]);
+    assert_answers(&mut ours, 7);
+    for (key, _) in hashes {
+        let deadlines = ours.line(&format!("HEXPIRETIME {key} FIELDS 2 goes stays"));
+        assert_eq!(deadlines.to_string(), "[:40000000000, :-1]");
+    }
+}

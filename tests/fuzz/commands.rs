@@ -1,0 +1,104 @@
+//! Commands that read formats of their own, damaged: HyperLogLogs, libraries and their dumps, bit
+//! fields, coordinates. Each is answered, and the machine goes on.
+
+use crate::mutate::{Chance, damage};
+use bytes::Bytes;
+use eraft::ids::{Bucket, GroupId};
+use eraft::kv::parse::{Parsed, parse, resolve};
+use eraft::kv::{Command, EntryBuilder, Genesis, Machine, Reply, SessionLimits};
+use eraft::rdb::sealed;
+use eraft::rows::{RowGeneration, Rows};
+use eraft::shard::{LEVEL_NEWEST, bucket_of};
+use eraft::time::UnixMillis;
+use std::collections::BTreeMap;
+
+/// Words are parted by commas. What a command has answered last stands in place of `?`.
+const LINES: [&str; 19] = [
+    "PFADD,{k}p,a,b,c,d,e,f",
+    "GET,{k}p",
+    "SET,{k}p,?",
+    "PFADD,{k}p,g,h,i",
+    "PFMERGE,{k}q,{k}p",
+    "PFCOUNT,{k}p,{k}q",
+    "BITFIELD,{k}b,SET,i64,#9,-9223372036854775808,OVERFLOW,SAT,INCRBY,u63,599999,77",
+    "BITPOS,{k}b,1,-9223372036854775808,99,BIT",
+    "GEOADD,{k}g,180,85.05112878,a,-1e-9,0,b",
+    "GEOSEARCH,{k}g,FROMMEMBER,a,BYBOX,inf,1e300,km,COUNT,1,WITHCOORD",
+    "HSET,{k}h,a,1,b,2",
+    "HPEXPIRE,{k}h,3,FIELDS,1,a",
+    "DUMP,{k}h",
+    "RESTORE,{k}i,0,?",
+    "FUNCTION,LOAD,#!lua name=l\nredis.register_function{function_name='f'; flags={'no-writes'}; callback=type}",
+    "FUNCTION,DUMP",
+    "FUNCTION,RESTORE,?,REPLACE",
+    "FCALL,f,0",
+    "HGETALL,{k}i",
+];
+
+#[derive(Default)]
+struct Memory(BTreeMap<Vec<u8>, Bytes>);
+
+impl Rows for Memory {
+    fn get(&self, key: &[u8]) -> Option<Bytes> {
+        self.0.get(key).cloned()
+    }
+
+    fn range(&self, from: &[u8], to: &[u8], each: &mut dyn FnMut(&[u8], &[u8]) -> bool) {
+        self.0.range(from.to_vec()..to.to_vec()).all(|(key, value)| each(key, value));
+    }
+
+    fn put(&mut self, key: Vec<u8>, value: Bytes) {
+        self.0.insert(key, value);
+    }
+
+    fn delete(&mut self, key: Vec<u8>) {
+        self.0.remove(&key);
+    }
+}
+
+/// The command of a line, after `change` has seen each word.
+fn command(line: &str, last: &[u8], mut change: impl FnMut(&mut Vec<u8>)) -> Option<Command> {
+    let word = |word: &str| {
+        let mut bytes = if word == "?" { last } else { word.as_bytes() }.to_vec();
+        // A wrong checksum would hide all other damage.
+        let is_sealed = word == "?" && line.contains("RESTORE");
+        bytes.truncate(bytes.len().saturating_sub(if is_sealed { 10 } else { 0 }));
+        change(&mut bytes);
+        Bytes::from(if is_sealed { sealed(bytes, 12) } else { bytes })
+    };
+    let words: Vec<_> = line.split(',').map(word).collect();
+    match parse(resolve(&words).ok()?, &words).ok()? {
+        Parsed::Data(command) => Some(command),
+        Parsed::Script(command) => Some(Command::Script(command)),
+        _ => None,
+    }
+}
+
+pub(crate) fn commands(chance: &mut Chance) {
+    let genesis = Genesis {
+        hash_key: [1; 16],
+        buckets: vec![Bucket(0), bucket_of(b"k")],
+        time: UnixMillis(0),
+        value_bytes_max: 1 << 20,
+        sessions: SessionLimits { sessions: 1, replies: 1, bytes: 1 },
+    };
+    let (mut rows, mut last, mut is_whole) = (Memory::default(), Bytes::new(), true);
+    let mut machine = Machine::create(GroupId(1), RowGeneration(1), &mut rows, &genesis);
+    for (time, line) in (1..).zip(LINES) {
+        let change = |word: &mut Vec<u8>| {
+            if chance.below(if word.len() > 12 { 3 } else { 40 }) == 0 {
+                damage(chance, word);
+                is_whole = false;
+            }
+        };
+        let Some(command) = command(line, &last, change) else { continue };
+        let mut entry = EntryBuilder::new(UnixMillis(time)).of_level(LEVEL_NEWEST);
+        entry.push(&command, None);
+        let replies = machine.apply(&mut rows, machine.applied().next(), &entry.finish());
+        match replies.expect("no command stops a replica").pop().expect("a reply") {
+            Reply::Bulk(bytes) => last = bytes,
+            Reply::Error(error) => assert!(!is_whole, "{line}: {error}"),
+            _ => {}
+        }
+    }
+}
