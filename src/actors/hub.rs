@@ -19,13 +19,28 @@ const BEHIND_BYTES_MAX: usize = 32 * 1024 * 1024;
 const BEHIND_BYTES: usize = 8 * 1024 * 1024;
 const BEHIND_FOR: Duration = Duration::from_secs(60);
 
-/// A message, and the pattern by which it came, if it did.
+/// What a client gets without having just asked for it.
 #[derive(Clone, Debug)]
-pub(crate) struct Heard {
-    pub(crate) topic: Topic,
-    /// The channel or pattern that is listened to.
-    pub(crate) name: Bytes,
-    pub(crate) news: Arc<News>,
+pub(crate) enum Heard {
+    /// A message, by the channel or pattern of this name.
+    News { topic: Topic, name: Bytes, news: Arc<News> },
+    /// Copies of these keys are out of date; `None` stands for all.
+    Invalid { keys: Option<Vec<Bytes>>, is_redirected: bool },
+    /// The connection of this number was to hear of that, and is gone.
+    RedirectBroken(u64),
+    /// A line of MONITOR.
+    Command(Arc<str>),
+}
+
+impl Heard {
+    fn bytes(&self) -> usize {
+        64 + match self {
+            Self::News { news, .. } => news.payload.len() + news.channel.len(),
+            Self::Invalid { keys, .. } => keys.iter().flatten().map(|key| key.len() + 32).sum(),
+            Self::RedirectBroken(_) => 0,
+            Self::Command(line) => line.len(),
+        }
+    }
 }
 
 /// A client that listens.
@@ -46,13 +61,19 @@ struct Inbox {
 }
 
 impl Ear {
+    /// That of the connection of this number.
+    pub(crate) fn new(id: u64) -> Arc<Self> {
+        Arc::new(Self { id, ..Self::default() })
+    }
+
     fn inbox(&self) -> MutexGuard<'_, Inbox> {
         self.inbox.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn hear(&self, topic: Topic, name: &Bytes, news: &Arc<News>) {
+    /// Keeps something until the client takes it.
+    pub(crate) fn hear(&self, heard: Heard) {
         let mut inbox = self.inbox();
-        inbox.bytes += news.payload.len() + news.channel.len() + 64;
+        inbox.bytes += heard.bytes();
         if inbox.bytes <= BEHIND_BYTES {
             inbox.behind = None;
         }
@@ -62,9 +83,14 @@ impl Ear {
             inbox.is_full = true;
             inbox.heard.clear();
         } else {
-            inbox.heard.push_back(Heard { topic, name: name.clone(), news: news.clone() });
+            inbox.heard.push_back(heard);
         }
         drop(inbox);
+        self.stir();
+    }
+
+    /// Wakes its connection.
+    pub(crate) fn stir(&self) {
         self.stirred.notify_one();
     }
 
@@ -79,7 +105,7 @@ impl Ear {
         }
         let next = inbox.heard.pop_front();
         if let Some(heard) = &next {
-            inbox.bytes -= heard.news.payload.len() + heard.news.channel.len() + 64;
+            inbox.bytes -= heard.bytes();
         }
         Ok(next)
     }
@@ -107,11 +133,6 @@ pub(crate) struct Hub {
 pub(crate) type Answers = mpsc::UnboundedSender<(NodeId, Tally)>;
 
 impl Hub {
-    /// A client that may listen.
-    pub(crate) fn ear(&self) -> Arc<Ear> {
-        Arc::new(Ear { id: self.last.fetch_add(1, Relaxed), ..Ear::default() })
-    }
-
     fn topics_mut(&self) -> std::sync::RwLockWriteGuard<'_, Topics> {
         self.topics.write().unwrap_or_else(PoisonError::into_inner)
     }
@@ -146,7 +167,9 @@ impl Hub {
                 let (news, kind) = (Arc::new(news.clone()), kind(news.is_sharded));
                 let mut count = 0;
                 let mut tell = |kind, topic: &Bytes, ears: &BTreeMap<u64, Arc<Ear>>| {
-                    ears.values().for_each(|ear| ear.hear(kind, topic, &news));
+                    let heard =
+                        Heard::News { topic: kind, name: topic.clone(), news: news.clone() };
+                    ears.values().for_each(|ear| ear.hear(heard.clone()));
                     count += ears.len() as u64;
                 };
                 if let Some(ears) = topics.get(&(kind, news.channel.clone())) {
@@ -177,6 +200,12 @@ impl Hub {
                 Tally::Names(all(Topic::Pattern).map(|((_, name), _)| name.clone()).collect())
             }
         }
+    }
+
+    /// How many channels or patterns are listened to here.
+    pub(crate) fn count(&self, kind: Topic) -> usize {
+        let topics = self.topics.read().unwrap_or_else(PoisonError::into_inner);
+        topics.keys().filter(|(other, _)| *other == kind).count()
     }
 
     /// A peer has answered.
@@ -221,13 +250,14 @@ mod tests {
     #[test]
     fn messages_come_by_channel_and_by_pattern() {
         let hub = Hub::default();
-        let (one, other) = (hub.ear(), hub.ear());
+        let (one, other) = (Ear::new(1), Ear::new(2));
         hub.listen(&one, Topic::Channel, &Bytes::from_static(b"news"));
         hub.listen(&one, Topic::Pattern, &Bytes::from_static(b"n*"));
         hub.listen(&other, Topic::Sharded, &Bytes::from_static(b"news"));
         assert_eq!(publish(&hub, "news", Bytes::from_static(b"hi")), Tally::Numbers(vec![2]));
-        let kinds = [(); 2].map(|()| one.next().unwrap().unwrap().topic);
-        assert_eq!(kinds, [Topic::Channel, Topic::Pattern]);
+        for kind in [Topic::Channel, Topic::Pattern] {
+            assert!(matches!(one.next(), Ok(Some(Heard::News { topic, .. })) if topic == kind));
+        }
         assert!(one.next().unwrap().is_none() && other.next().unwrap().is_none());
         hub.leave(&one, Topic::Channel, &Bytes::from_static(b"news"));
         let names = |is_sharded| hub.answer(&Question::Channels { pattern: None, is_sharded });
@@ -238,7 +268,7 @@ mod tests {
     #[test]
     fn who_is_too_far_behind_has_to_go() {
         let hub = Hub::default();
-        let ear = hub.ear();
+        let ear = Ear::new(1);
         hub.listen(&ear, Topic::Channel, &Bytes::from_static(b"c"));
         let megabyte = Bytes::from(vec![0; 1024 * 1024]);
         for _ in 0..31 {

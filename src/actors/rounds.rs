@@ -3,7 +3,7 @@
 use crate::actors::shared::Shared;
 use crate::ids::NodeId;
 use crate::kv::{News, Question};
-use crate::net::message::{PUBSUB_PROTOCOL, PeerMessage, Tally};
+use crate::net::message::{PUBSUB_PROTOCOL, PeerMessage, PortMessage, Tally};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,12 +11,15 @@ use tokio::sync::mpsc;
 
 /// How long other nodes are waited for. One that is silent is not waited for again until it is heard.
 const PATIENCE: Duration = Duration::from_millis(100);
+/// The same for a [`PortMessage`]: longer than it takes to find that a node is lost.
+const PORTS_PATIENCE: Duration = Duration::from_secs(2);
 
 /// A question on its way through the nodes.
 pub(crate) struct Round {
     shared: Arc<Shared>,
     number: u64,
-    own: Tally,
+    /// This node's answer to a question about listeners.
+    own: Option<Tally>,
     missing: BTreeSet<NodeId>,
     end: tokio::time::Instant,
     answers: mpsc::UnboundedReceiver<(NodeId, Tally)>,
@@ -25,17 +28,29 @@ pub(crate) struct Round {
 impl Round {
     /// Asks all nodes; messages are on their way when this returns.
     pub(crate) fn begin(shared: &Arc<Shared>, question: Question) -> Self {
-        let hub = &shared.hub;
+        let own = shared.hub.answer(&question);
+        Self::of(shared, Some(own), PATIENCE, |number| PeerMessage::Ask(number, question))
+    }
+
+    /// Asks the other nodes something that is worth waiting longer for.
+    pub(crate) fn among_ports(shared: &Arc<Shared>, message: PortMessage) -> Self {
+        Self::of(shared, None, PORTS_PATIENCE, |number| PeerMessage::Ports(number, message))
+    }
+
+    fn of(
+        shared: &Arc<Shared>,
+        own: Option<Tally>,
+        patience: Duration,
+        message: impl FnOnce(u64) -> PeerMessage,
+    ) -> Self {
         let (sender, answers) = mpsc::unbounded_channel();
-        let (own, number) = (hub.answer(&question), hub.expect(sender));
-        let message = PeerMessage::Ask(number, question);
+        let number = shared.hub.expect(sender);
+        let message = message(number);
         let peers = shared.peers.connected().into_iter();
         let speaks = peers.filter(|peer| shared.peers.speaks(*peer, PUBSUB_PROTOCOL));
         let told = speaks.filter(|peer| shared.peers.control(*peer, &message).is_ok());
-        let told: Vec<_> = told.collect();
-        let silent = hub.silent().clone();
-        let missing = told.into_iter().filter(|peer| !silent.contains(peer)).collect();
-        let end = tokio::time::Instant::now() + PATIENCE;
+        let missing = told.collect();
+        let end = tokio::time::Instant::now() + patience;
         Self { shared: shared.clone(), number, own, missing, end, answers }
     }
 
@@ -46,8 +61,12 @@ impl Round {
 
     /// What they say, as far as they do so in time.
     pub(crate) async fn finish(mut self) -> Vec<Tally> {
-        let mut all = vec![std::mem::replace(&mut self.own, Tally::Names(Vec::new()))];
-        {
+        let mut all: Vec<_> = self.own.take().into_iter().collect();
+        if all.is_empty() {
+            // A node that was slow once is still waited for.
+            let health = self.shared.health();
+            self.missing.retain(|peer| !health.is_lost(*peer));
+        } else {
             let silent = self.shared.hub.silent();
             self.missing.retain(|peer| !silent.contains(peer));
         }

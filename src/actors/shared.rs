@@ -3,6 +3,7 @@
 
 use crate::actors::board::{Board, Replica};
 use crate::actors::comparisons::Comparisons;
+use crate::actors::feeds::Feeds;
 use crate::actors::group::event::{Event, ReplyTo};
 use crate::actors::group::message::GroupMessage;
 use crate::actors::hub::Hub;
@@ -11,9 +12,11 @@ use crate::actors::liveness::{Health, Watch};
 use crate::actors::mailbox::{self, Undelivered};
 use crate::actors::parts::{Closing, DiskNews, Finding, Life, Moving, Requests};
 use crate::actors::peers::{Peers, frames_of};
+use crate::actors::policy::Policies;
 use crate::actors::savings::Savings;
 use crate::actors::secretaries::Secretaries;
 use crate::actors::snapshots::Transfers;
+use crate::actors::trackers::Trackers;
 use crate::age::Ages;
 use crate::budgets::Budgets;
 use crate::ids::{GroupId, Incarnation, NodeId, Term};
@@ -59,6 +62,14 @@ pub struct Shared {
     pub transfers: Transfers,
     /// Who listens to channels.
     pub(crate) hub: Hub,
+    /// Users and settings of the Redis ports.
+    pub(crate) policies: Policies,
+    /// Clients that keep copies of values.
+    pub(crate) trackers: Trackers,
+    /// Nodes that are told which keys change here.
+    pub(crate) feeds: Feeds,
+    /// Keys found, keys missed, keys expired and fields expired. Written by the apply threads.
+    pub(crate) key_counts: [AtomicU64; 4],
     /// How far replicas are that are compared.
     pub(crate) comparisons: Comparisons,
     /// Replicas that are being backed up.
@@ -90,6 +101,10 @@ impl Shared {
             moving: Moving::default(),
             transfers: Transfers::default(),
             hub: Hub::default(),
+            policies: Policies::default(),
+            trackers: Trackers::default(),
+            feeds: Feeds::default(),
+            key_counts: Default::default(),
             comparisons: Comparisons::default(),
             savings: Savings::default(),
             secretaries: Secretaries::default(),
@@ -139,6 +154,7 @@ impl Shared {
 
     /// A newer table is known.
     pub fn set_routing(&self, routing: Arc<Routing>) {
+        self.policies.adopt(routing.table());
         let level = routing.table().feature_level;
         self.disk.packs.store(level >= PACKED_LEVEL, Ordering::Relaxed);
         if self.routing().is_none_or(|before| before.table().feature_level != level) {

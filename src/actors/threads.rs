@@ -9,12 +9,13 @@ use crate::actors::group::event::{Applied, Event, ReplyTo};
 use crate::actors::group::message::GroupMessage;
 use crate::actors::metrics::{ApplyMetrics, LogMetrics};
 use crate::actors::migrator;
+use crate::actors::notices;
 use crate::actors::readings::Readings;
 use crate::actors::saving;
 use crate::actors::shared::Shared;
 use crate::age::Reach;
 use crate::ids::{ClusterId, Generation, GroupId, Incarnation, Index, ReadyNumber};
-use crate::kv::Moment;
+use crate::kv::{Interest, Moment, Notices};
 use crate::net::message::{Answer, UnitId, Wanted};
 use crate::raft::{Entry, HardState, Membership, SnapshotMeta};
 use crate::shard::Table;
@@ -335,6 +336,14 @@ impl ApplySink for NodeSink {
                 (node == self.shared.node).then(|| saving::save(&self.shared, source, name))
             }
         }
+    }
+
+    fn interest(&mut self) -> Interest {
+        notices::interest(&self.shared)
+    }
+
+    fn notices(&mut self, group: GroupId, index: Index, notices: Notices) {
+        notices::spread(&self.shared, group, index, notices);
     }
 
     fn clock(&mut self) -> MonoMillis {

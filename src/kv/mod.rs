@@ -31,6 +31,7 @@ mod script;
 mod session;
 pub mod spec;
 mod tree;
+pub mod tuning;
 mod types;
 mod whole;
 mod words;
@@ -53,4 +54,4 @@ pub use whole::ClusterWide;
 pub use words::Words;
 
 /// The Redis whose commands these are, as clients are told.
-pub const REDIS_VERSION: &str = "7.0.15";
+pub const REDIS_VERSION: &str = "7.2.4";

@@ -5,10 +5,12 @@
 //! Commands that stand for a plan name the version it was made on, and are refused if nodes, groups or
 //! desired owners have changed since ([`super::Table::shaped`]).
 
+use super::level::SETTINGS_LEVEL;
 use super::moves::Pair;
 use super::owners::BucketRange;
 use super::plan::InitPlan;
 use super::refusal::ConfigRefusal;
+use super::settings::SettingsChange;
 use super::table::{Helper, NodeInfo, Recovery, ReplicatedLimits};
 use crate::codec::{self, DecodeError};
 use crate::ids::{Epoch, Era, GroupId, NodeId, TableVersion};
@@ -21,7 +23,7 @@ use std::fmt;
 pub enum Author {
     /// A node, of its own accord.
     Node(NodeId),
-    /// A person: the role of the certificate, or `redis`, and from where.
+    /// A person: the role of the certificate, or `redis` and the user, and from where.
     Admin(String),
 }
 
@@ -179,6 +181,8 @@ pub enum ConfigCommand {
         /// Who should lead it.
         node: NodeId,
     },
+    /// Users or settings of the Redis ports change.
+    Configure(SettingsChange),
 }
 
 /// Where the replicas of a new group are to be.
@@ -228,6 +232,7 @@ impl ConfigCommand {
             | Self::SetMoveRate(_)
             | Self::OwnerReport(_)
             | Self::Raise(_)
+            | Self::Configure(_)
             | Self::PreferLeader { .. } => {}
         }
     }
@@ -236,19 +241,20 @@ impl ConfigCommand {
 /// Ids and ranges that the history names; of more it tells the number.
 const NAMED_MAX: usize = 8;
 
-/// `g1, g2 and 3 more`.
 impl ConfigCommand {
     /// The level that brought it: below that, nodes may not be able to read it.
     #[must_use]
     pub fn level(&self) -> u32 {
         match self {
             Self::PreferLeader { .. } => 2,
+            Self::Configure(_) => SETTINGS_LEVEL,
             // `Raise` itself is only proposed where every node can read it.
             _ => 1,
         }
     }
 }
 
+/// `g1, g2 and 3 more`.
 fn named(f: &mut fmt::Formatter<'_>, names: &[impl fmt::Display]) -> fmt::Result {
     for (place, name) in names.iter().take(NAMED_MAX).enumerate() {
         let comma = if place > 0 { ", " } else { "" };
@@ -339,6 +345,7 @@ impl fmt::Display for ConfigCommand {
             Self::OwnerReport(claims) => named(f, claims),
             Self::Raise(level) => write!(f, "upgrade: feature level {level}"),
             Self::PreferLeader { group, node } => write!(f, "{node} should lead {group}"),
+            Self::Configure(change) => f.write_str(&change.summary),
         }
     }
 }
@@ -414,6 +421,8 @@ pub enum ConfigQuery {
         /// How many; at most [`super::HISTORY_ROWS_MAX`] are given.
         count: u32,
     },
+    /// The newest table with its settings: for nodes alone, from feature level 7 on.
+    WithSettings,
 }
 
 /// One link of the chain of versions.

@@ -13,12 +13,14 @@
 //! | 4 | `Command::Eval`, `Script`, `Whole`, `Move`, `DbSizes`, `RandomKeyOf`, `FlushDatabase`; keys of databases above 0; streams, SORT, commands that wait; long texts in parts; `Reply::Published`, `Lists`; `Work::Await`, `Forget`; `PeerMessage::Ask`, `Tell` |
 //! | 5 | replies of any size: `Command::Within`, `Work::Piece`; limits of what sets have together; `Command::Compare` |
 //! | 6 | DUMP, RESTORE; backups: `Command::Save`, `Work::Hold` |
-//! | 7 | the rest of Redis' commands |
+//! | 7 | the rest of Redis' commands; users and settings: `ConfigCommand::Configure`, `ConfigQuery::WithSettings`, tables with settings; `PeerMessage::Ports` |
 
 /// The newest level that this program knows.
 pub const LEVEL_NEWEST: u32 = 7;
 /// The level from which on large rows are packed on disk (`store::state`).
 pub const PACKED_LEVEL: u32 = 2;
+/// The level from which on there are users and settings, and nodes tell each other which keys change.
+pub const SETTINGS_LEVEL: u32 = 7;
 
 /// The protocol of nodes that know a level: 4 is that of the first.
 #[must_use]

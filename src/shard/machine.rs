@@ -3,6 +3,7 @@
 //! ```text
 //! meta rows   "birth"             the plan of `init`
 //!             "state"             how far the machine is, written by `flush_meta`
+//!             "settings"          those of the newest table, written with "state"
 //!             "version" + u64 BE  an encoded table
 //!             "history" + u64 BE  its summary
 //! ```
@@ -93,6 +94,7 @@ pub enum ApplyError {
 
 const BIRTH: &str = "birth";
 const STATE: &str = "state";
+const SETTINGS: &str = "settings";
 const VERSION: &str = "version";
 const HISTORY: &str = "history";
 
@@ -126,7 +128,14 @@ impl ConfigMachine {
         if newest != TableVersion(0) {
             let key = machine.version_key(VERSION, newest);
             let bytes = rows.get(&key).ok_or(OpenError::Missing(newest))?;
-            let table = Table::decode(&bytes).map_err(|error| OpenError::Table(newest, error))?;
+            let mut table =
+                Table::decode(&bytes).map_err(|error| OpenError::Table(newest, error))?;
+            if table.lacks_settings() {
+                let bytes = rows.get(&machine.key(SETTINGS)).unwrap_or_default();
+                let settings =
+                    codec::decode(&bytes).map_err(|error| OpenError::Row(SETTINGS, error))?;
+                table.settings = Some(Arc::new(settings));
+            }
             machine.newest = Some(Arc::new(table));
         }
         Ok(Some(machine))
@@ -181,6 +190,9 @@ impl ConfigMachine {
     /// Writes how far the machine is. The rows of all entries applied since the last call, and this one,
     /// must become durable together or in order.
     pub fn flush_meta<R: Rows + ?Sized>(&mut self, rows: &mut R) {
+        if let Some(settings) = self.newest.as_ref().and_then(|table| table.settings.as_deref()) {
+            rows.put(self.key(SETTINGS), codec::encode(settings).into());
+        }
         rows.put(self.key(STATE), codec::encode(&self.state).into());
     }
 
@@ -198,6 +210,12 @@ impl ConfigMachine {
             ConfigQuery::Newest { known } if newest <= known => Ok(ConfigReply::Unchanged(newest)),
             ConfigQuery::Newest { .. } => self.version(rows, newest),
             ConfigQuery::Version(version) => self.version(rows, version),
+            ConfigQuery::WithSettings => Ok(match (self.version(rows, newest)?, &self.newest) {
+                (ConfigReply::Table { summary, .. }, Some(table)) => {
+                    ConfigReply::Table { summary, table: table.encode_with_settings() }
+                }
+                (none, _) => none,
+            }),
             ConfigQuery::History { until, count } => {
                 let last = until.unwrap_or(newest).min(newest);
                 self.history(rows, last, count)

@@ -31,6 +31,7 @@ mod placement;
 mod plan;
 mod refusal;
 mod routing;
+mod settings;
 pub mod slot;
 mod spread;
 mod table;
@@ -42,7 +43,7 @@ pub use change::{
     Author, ConfigCommand, ConfigPayload, ConfigQuery, ConfigReply, ConfigRequest, OwnerClaim,
     Placement, VersionSummary,
 };
-pub use level::{LEVEL_NEWEST, PACKED_LEVEL, protocol_of};
+pub use level::{LEVEL_NEWEST, PACKED_LEVEL, SETTINGS_LEVEL, protocol_of};
 pub use machine::{ApplyError, ConfigMachine, HISTORY_ROWS_MAX, OpenError, VERSIONS_KEPT};
 pub use moves::{MoveRules, Pair};
 pub use owners::{Actual, Bounds, BucketRange, FIRST_EPOCH, Owner, Owners, OwnersError, Run};
@@ -52,6 +53,7 @@ pub use placement::{LeaderPlan, Transfer, desired_leader};
 pub use plan::{Founder, InitPlan, PlanError, TOGETHER};
 pub use refusal::{ConfigRefusal, NothingOf};
 pub use routing::Routing;
+pub use settings::{Settings, SettingsChange};
 pub use slot::bucket_of;
 pub use table::{
     GroupInfo, Helper, NodeInfo, Recovery, ReplicatedLimits, Table, TableError, TableStamp,

@@ -118,6 +118,7 @@ impl Table {
             moves: MoveRules::default(),
             limits: plan.limits,
             feature_level: 1,
+            settings: None,
             barred: BTreeSet::new(),
         };
         table.check()?;

@@ -9,16 +9,18 @@
 
 use super::address::{Address, AddressError};
 use super::bounds::{GROUPS_MAX, NODES_MAX, PAUSES_MAX};
-use super::level::LEVEL_NEWEST;
+use super::level::{LEVEL_NEWEST, SETTINGS_LEVEL};
 use super::moves::MoveRules;
 use super::owners::{Bounds, BucketRange, Owners};
 use super::past::Past;
+use super::settings::Settings;
 use crate::codec::{self, DecodeError};
 use crate::ids::{Bucket, ClusterId, Era, GroupId, Incarnation, NodeId, TableVersion};
 use crate::limits;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use std::sync::Arc;
 
 /// One version of the config table.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -51,6 +53,9 @@ pub struct Table {
     /// Disks that belonged to the cluster once and never will again, by node: another disk took their place.
     /// Nobody takes a connection from them.
     pub barred: BTreeSet<(NodeId, Incarnation)>,
+    /// Users and settings of the Redis ports. Only [`Table::encode_with_settings`] writes them.
+    #[serde(skip)]
+    pub settings: Option<Arc<Settings>>,
 }
 
 /// A node as the others see it. Addresses are `host:port` and such that clients and peers can reach.
@@ -294,6 +299,8 @@ pub enum TableError {
 
 /// The format of an encoded table: its first byte.
 const FORMAT: u8 = 5;
+/// The same with the settings behind it.
+const WITH_SETTINGS: u8 = 0x80 | FORMAT;
 /// The longest name of a zone, bytes.
 const ZONE_BYTES_MAX: usize = 64;
 
@@ -380,6 +387,21 @@ impl Table {
         bytes
     }
 
+    /// The same for nodes and their disks, and for nobody else.
+    #[must_use]
+    pub fn encode_with_settings(&self) -> Vec<u8> {
+        let Some(settings) = self.settings.as_deref() else { return self.encode() };
+        let mut bytes = vec![WITH_SETTINGS];
+        codec::encode_into(&(self, settings), &mut bytes);
+        bytes
+    }
+
+    /// Whether the cluster may have settings, and they did not come along.
+    #[must_use]
+    pub fn lacks_settings(&self) -> bool {
+        self.feature_level >= SETTINGS_LEVEL && self.settings.is_none()
+    }
+
     /// Reads the bytes of a table and checks it.
     ///
     /// # Errors
@@ -390,6 +412,11 @@ impl Table {
                 let table: Self = codec::decode(rest)?;
                 table.check()?;
                 Ok(table)
+            }
+            Some((&WITH_SETTINGS, rest)) => {
+                let (table, settings): (Self, Settings) = codec::decode(rest)?;
+                table.check()?;
+                Ok(Self { settings: Some(Arc::new(settings)), ..table })
             }
             Some((&format, _)) => Err(TableError::Format(format)),
             None => Err(TableError::Format(0)),

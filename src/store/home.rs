@@ -201,7 +201,7 @@ impl Home {
     /// # Errors
     /// When it cannot be written.
     pub fn remember(&mut self, table: Table) -> Result<(), HomeError> {
-        write_bytes(&self.dir, "table", &table.encode())?;
+        write_bytes(&self.dir, "table", &table.encode_with_settings())?;
         self.table = Some(table);
         Ok(())
     }

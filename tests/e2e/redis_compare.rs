@@ -188,7 +188,10 @@ fn every_command_stands_in_a_script() {
     });
     // A Redis 7.0 does not have them.
     let is_ours = |name: &str| {
-        name.starts_with("shardgroup") || ["client no-touch", "client setinfo"].contains(&name)
+        name.starts_with("shardgroup")
+            || name.starts_with("sentinel")
+            || name == "waitaof"
+            || ["client no-touch", "client setinfo"].contains(&name)
     };
     let stands = |name: &str| {
         let mut rest = lines.iter().filter_map(|line| line.strip_prefix(name));

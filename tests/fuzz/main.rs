@@ -16,6 +16,7 @@ mod log;
 mod mutate;
 mod resp;
 mod scripts;
+mod users;
 
 use mutate::Chance;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -82,4 +83,9 @@ fn scripts_end() {
 #[test]
 fn commands_are_answered() {
     fuzz(10, commands::commands);
+}
+
+#[test]
+fn rules_of_users_are_taken_or_refused() {
+    fuzz(1, users::users);
 }

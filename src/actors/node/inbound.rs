@@ -8,6 +8,7 @@ use crate::actors::group::message::GroupMessage;
 use crate::actors::identity::Kinship;
 use crate::actors::mailbox::Undelivered;
 use crate::actors::metrics;
+use crate::actors::notices;
 use crate::actors::old_disk;
 use crate::actors::poller::{Poller, PollerMessage};
 use crate::actors::router::{Router, worker_of};
@@ -103,6 +104,7 @@ impl NodeInbound {
     fn pulse(&self, from: NodeId, pulse: &Pulse) {
         let (wall, now) = (self.shared.wall(), self.shared.mono());
         self.shared.peers.clocks.heard(from, pulse.clock, wall, now);
+        self.shared.policies.offered(pulse.table, now);
         self.shared.watch().heard(from, pulse, now);
     }
 
@@ -126,6 +128,7 @@ impl NodeInbound {
             | PeerMessage::Detour(_)
             | PeerMessage::Ask(..)
             | PeerMessage::Tell(..)
+            | PeerMessage::Ports(..)
                 if !counts => {}
             PeerMessage::Enlist(info) => {
                 if self.shared.peers.links.disk(from) == Some(info.incarnation) {
@@ -185,6 +188,9 @@ impl NodeInbound {
                 let tally = self.shared.hub.answer(&question);
                 // Without room the asker goes on without it.
                 let _ = self.shared.peers.control(from, &PeerMessage::Tell(number, tally));
+            }
+            PeerMessage::Ports(number, message) => {
+                notices::hear(&self.shared, from, number, message)
             }
             PeerMessage::Tell(number, tally) => self.shared.hub.heard(from, number, tally),
             PeerMessage::LeftBehind { group, era, leader } => {
@@ -329,6 +335,7 @@ impl Inbound for NodeInbound {
         metrics::peer_stranger(peer, false);
         self.shared.peers.links.closed(peer);
         self.shared.transfers.link(peer, false);
+        self.shared.feeds.end(peer);
         self.give_up_detours(peer);
         // Nobody listening is fine.
         let _ = self.gone.send(peer);

@@ -17,7 +17,7 @@ use crate::actors::node::Host;
 use crate::actors::router::Router;
 use crate::actors::shared::Shared;
 use crate::actors::supervision::{Restarts, guarded};
-use crate::ids::{GroupId, NodeId, Term};
+use crate::ids::{GroupId, NodeId, TableVersion, Term};
 use crate::net::message::PeerMessage;
 use crate::shard::{
     Author, ConfigCommand, ConfigReply, ConfigRequest, GroupInfo, InitPlan, LEVEL_NEWEST, NodeInfo,
@@ -238,6 +238,7 @@ impl Poller {
         self.stewards.step();
         if self.steps.is_multiple_of(TELL_STEPS) {
             self.tell_config(own);
+            self.ask_for_settings(&connected);
         }
         self.raise_newborn();
         self.steps = self.steps.wrapping_add(1);
@@ -324,6 +325,18 @@ impl Poller {
                 tracing::info!(%group, %to, "handing the lead to where it belongs");
                 // Full: the next look at everything wants it again.
                 let _ = shared.try_send(group, Event::Transfer(to));
+            }
+        }
+    }
+
+    /// A node that joins gets its first table as anybody does, without the settings.
+    fn ask_for_settings(&self, connected: &[NodeId]) {
+        let shared = &self.seed.shared;
+        if shared.routing().is_some_and(|routing| routing.table().lacks_settings()) {
+            let question = PeerMessage::TableRequest { known: TableStamp::default() };
+            for peer in connected {
+                // Lost: it is asked again.
+                let _ = shared.peers.control(*peer, &question);
             }
         }
     }
@@ -441,6 +454,9 @@ impl Poller {
                 Ok(reply) => tracing::debug!(?reply, "config group told: {}", request.command),
                 Err(trouble) => tracing::info!("config group not told yet: {trouble}"),
             }
+            if let Ok(ConfigReply::Changed(newest) | ConfigReply::Unchanged(newest)) = reply {
+                router.shared().policies.confirm(newest);
+            }
             poller.do_send(ToldConfig { address: is_address, heard: reply.is_ok() });
         });
     }
@@ -500,7 +516,7 @@ impl Handler<PollerMessage> for Poller {
                 let shared = &poller.seed.shared;
                 let newest = shared.routing().map(|routing| routing.table().clone());
                 if let Some(table) = newest.filter(|table| table.stamp() > known) {
-                    let table = PeerMessage::Table(table.encode().into());
+                    let table = PeerMessage::Table(table.encode_with_settings().into());
                     let _ = shared.peers.control(peer, &table);
                 }
             }
@@ -509,6 +525,7 @@ impl Handler<PollerMessage> for Poller {
             PollerMessage::Founded(plan) => {
                 poller.found(&plan);
                 poller.seed.plan = Some(plan);
+                poller.seed.shared.policies.confirm(TableVersion(1));
                 poller.seed.shared.life.newborn.store(true, Relaxed);
                 poller.step(own);
             }

@@ -189,7 +189,14 @@ impl Follow {
             .table
             .as_ref()
             .is_none_or(|known| known.stamp() < table.stamp() && known.cluster == table.cluster);
-        if newer {
+        let completes = self.table.as_ref().is_some_and(|known| {
+            let is_same = (known.stamp(), known.cluster) == (table.stamp(), table.cluster);
+            is_same && known.lacks_settings() && !table.lacks_settings()
+        });
+        if completes {
+            self.adopted = None;
+        }
+        if newer || completes {
             self.table = Some(table);
             self.asked_at = None;
         }

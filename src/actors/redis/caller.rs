@@ -1,9 +1,12 @@
 //! Who asks: what commands need to know of the connection that they came by.
 
 use super::context::PortContext;
+use super::login::Login;
 use super::registry::Entry;
 use crate::actors::router::{Mode, Router};
+use crate::kv::acl::DEFAULT_USER;
 use crate::net::resp::RespVersion;
+use crate::shard::Author;
 use std::sync::Arc;
 
 /// See the module's first lines.
@@ -14,6 +17,8 @@ pub(super) struct Caller {
     pub(super) router: Router,
     /// The connection, as others see it.
     pub(super) entry: Arc<Entry>,
+    /// Who it is.
+    pub(super) login: Login,
     /// The database that it has selected.
     pub(super) database: u8,
     /// In which protocol it is answered.
@@ -21,6 +26,15 @@ pub(super) struct Caller {
 }
 
 impl Caller {
+    /// What the table's history calls it.
+    pub(super) fn author(&self) -> Author {
+        let from = self.entry.address.ip();
+        match self.login.name() {
+            DEFAULT_USER => Author::person("redis", from),
+            name => Author::person(format_args!("redis:{name}"), from),
+        }
+    }
+
     /// How far its commands travel.
     pub(super) fn mode(&self) -> Mode {
         self.port.kind.mode()

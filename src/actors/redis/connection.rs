@@ -1,9 +1,13 @@
 //! One client connection: bytes in, a turn, bytes out, until it ends.
 
+mod access;
+mod admission;
 mod databases;
 mod itself;
 mod listening;
 mod long;
+mod replies;
+mod tracking;
 mod transactions;
 mod waits;
 
@@ -11,26 +15,25 @@ use super::caller::Caller;
 use super::held::Held;
 use super::output::Output;
 use super::silence::Silence;
-use super::tallies::{self, End};
+use super::tallies::Counter;
 use super::transaction::Transaction;
-use super::turn::{Turn, ValueSize, value_bytes};
+use super::turn::{Turn, ValueSize};
 use super::{cluster, keyspace, server, together};
 use crate::actors::doors::Guest;
 use crate::actors::rounds::Round;
 use crate::actors::router::Mode;
+use crate::actors::shared::Shared;
 use crate::kv::parse::{ConnectionCommand, Parsed, Resolved, ServerCommand, parse, resolve};
-use crate::kv::spec::{Name, flag};
+use crate::kv::spec::{Name, flag, lookup, lookup_subcommand};
 use crate::kv::{Command, Question, Reply, ReplyError, Words};
 use crate::limits;
 use crate::net::resp::{Decoder, ProtocolError, Request, RespVersion};
 use bytes::{Bytes, BytesMut};
 use listening::Listening;
-use std::sync::atomic::Ordering::Relaxed;
-use std::time::Instant;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
-
-/// The command that counts as many values as it has keys.
-const MGET: &str = "mget";
+use tracking::Tracking;
 
 /// What was found in the read buffer.
 struct Taken {
@@ -52,9 +55,18 @@ struct Batch {
     long: Vec<(usize, Words)>,
 }
 
+impl Batch {
+    /// A command that was answered by messages is only counted.
+    fn confirmed(&mut self, found: Option<Resolved>, request: Request) {
+        self.turn.ready(Reply::Ok);
+        let version = RespVersion::Resp2;
+        self.pending.push(Pending { found, version, is_shown: false, is_rejected: false, request });
+    }
+}
+
 /// A command that is to be answered.
 struct Pending {
-    name: &'static str,
+    found: Option<Resolved>,
     version: RespVersion,
     /// Its client wants the answer.
     is_shown: bool,
@@ -64,9 +76,13 @@ struct Pending {
 }
 
 impl Pending {
+    fn is(&self, name: Name) -> bool {
+        self.found.is_some_and(|found| found.command.id == name)
+    }
+
     /// Whether it certainly changes nothing.
     fn only_reads(&self) -> bool {
-        resolve(&self.request.arguments).is_ok_and(|found| found.spec().is(flag::READONLY))
+        self.found.is_some_and(|found| found.spec().is(flag::READONLY))
     }
 }
 
@@ -79,7 +95,11 @@ struct Inlet {
 /// A connection's own state.
 pub(super) struct Connection {
     caller: Caller,
-    authenticated: bool,
+    shared: Arc<Shared>,
+    /// Of the users and settings that it goes by.
+    revision: Option<u64>,
+    tracking: Option<Tracking>,
+    is_monitor: bool,
     closing: bool,
     silence: Silence,
     /// READONLY was sent: reads may be answered by an observer here.
@@ -93,13 +113,16 @@ pub(super) struct Connection {
 
 impl Connection {
     pub(super) fn new(caller: Caller) -> Self {
-        let authenticated = caller.port.settings.password.is_none();
+        let shared = caller.router.shared();
         let value_size = ValueSize::unknown(caller.router.value_bytes_max());
-        let listening = Listening::new(caller.router.shared());
+        let listening = Listening::new(shared.clone(), caller.entry.clone());
         let answers = Held::new(caller.port.registry.answers.clone());
         Self {
             caller,
-            authenticated,
+            shared,
+            revision: None,
+            tracking: None,
+            is_monitor: false,
             closing: false,
             silence: Silence::default(),
             readonly: false,
@@ -130,7 +153,7 @@ impl Connection {
             self.caller.entry.holds(decoder.held_bytes().saturating_add(inlet.buffer.len()));
             if !requests.is_empty() {
                 self.run(requests, &mut inlet, &mut output).await?;
-                if self.authenticated {
+                if self.caller.login.is_in() {
                     self.caller.port.registry.knows(&self.caller.entry);
                 }
                 decoder.set_limits(self.limits());
@@ -142,6 +165,7 @@ impl Connection {
                     output.line(trouble.to_line().as_bytes());
                 }
             }
+            self.follow_policy();
             self.bring_news(&mut output).await?;
             output.write().await?;
             if trouble.is_some() || self.closing || self.caller.entry.is_killed() {
@@ -159,7 +183,10 @@ impl Connection {
                     () = held.hold(decoder.wanted_bytes().max(inlet.buffer.len())) => {}
                     () = self.caller.entry.killed() => return Ok(()),
                 }
-                match next(&mut output, &mut inlet, &held, &self.listening, is_between).await? {
+                let left = self.idle_time_left();
+                match next(&mut output, &mut inlet, &held, &self.listening, is_between, left)
+                    .await?
+                {
                     Next::Read(0) => return Ok(()),
                     Next::Read(_) | Next::News => {}
                     Next::MustGo => return output.finish(true).await,
@@ -175,10 +202,17 @@ impl Connection {
         }
     }
 
+    /// Until `timeout` ends the connection. Who listens is never idle.
+    fn idle_time_left(&self) -> Option<Duration> {
+        let seconds = self.caller.login.policy.tuning.idle_seconds;
+        let counts = seconds > 0 && !self.listening.is_on() && !self.is_monitor;
+        counts.then(|| Duration::from_secs(seconds).saturating_sub(self.caller.entry.idle()))
+    }
+
     fn limits(&self) -> crate::net::resp::Limits {
         crate::net::resp::Limits {
             bulk_bytes_max: self.caller.router.value_bytes_max(),
-            authenticated: self.authenticated,
+            authenticated: self.caller.login.is_in(),
             ..crate::net::resp::Limits::default()
         }
     }
@@ -195,7 +229,7 @@ impl Connection {
                     bytes += request.arguments.iter().map(bytes::Bytes::len).sum::<usize>();
                     taken.requests.push(request);
                     // What authentication changes is judged before more is taken.
-                    if !self.authenticated {
+                    if !self.caller.login.is_in() {
                         break;
                     }
                 }
@@ -218,7 +252,7 @@ impl Connection {
         inlet: &mut Inlet,
         output: &mut Output<'_, S>,
     ) -> std::io::Result<()> {
-        self.caller.port.registry.commands.fetch_add(requests.len() as u64, Relaxed);
+        Counter::Commands.add(requests.len());
         let mut batch = Batch {
             start: Instant::now(),
             turn: Turn::new(&self.value_size),
@@ -231,39 +265,49 @@ impl Connection {
             if batch.turn.is_full() {
                 self.flush(&mut batch, output).await?;
             }
-            let found = resolve(&request.arguments);
-            last = found.as_ref().ok().copied();
-            let name = found.as_ref().map_or("unknown", |found| found.command.name);
-            self.wait_for_databases(name).await;
-            let parsed = found.and_then(|found| {
-                if !self.authenticated && !found.spec().is(flag::NO_AUTH) {
-                    return Err(ReplyError::new("NOAUTH", "Authentication required."));
-                }
-                self.may_ask(found)?;
-                self.place(parse(found, &request.arguments)?)
-            });
+            let words = &request.arguments;
+            let resolved = resolve(words);
+            let found = resolved.as_ref().ok().copied().or_else(|| misused(words));
+            last = found;
+            let admitted = match resolved {
+                Ok(found) => self.admit(found, words, &mut batch, output).await?.map(|()| found),
+                Err(error) => Err(error),
+            };
+            let is_rejected = admitted.is_err();
+            let parsed = admitted.and_then(|found| self.place(parse(found, words)?));
             let is_message =
                 matches!(parsed, Ok(Parsed::Publish(_))) && !self.transaction.is_open();
             // Messages and other commands do not overtake each other.
             if is_message != (batch.rounds.len() == batch.pending.len()) {
                 self.flush(&mut batch, output).await?;
             }
-            let (mut has_reply, is_rejected) = (true, parsed.is_err());
-            if self.transaction.is_open() && !last.is_some_and(ends_or_stands_in_a_queue) {
+            let mut has_reply = true;
+            if self.transaction.is_open()
+                && (is_rejected || !found.is_some_and(ends_or_stands_in_a_queue))
+            {
                 let reply = self.queue(parsed);
+                self.transaction.remember(found, words);
                 batch.turn.ready(reply);
                 let (version, is_shown) = (self.caller.version, self.silence.answers());
-                batch.pending.push(Pending { name, version, is_shown, is_rejected, request });
+                batch.pending.push(Pending { found, version, is_shown, is_rejected, request });
                 continue;
             }
+            if let Some(found) = found.filter(|_| parsed.is_ok()) {
+                self.track(found, words);
+                self.audit(found);
+            }
+            let is_ping = found.is_some_and(|found| found.command.id == Name::Ping);
             match parsed {
                 Ok(Parsed::Data(Command::Words(words))) if words.patience().is_some() => {
-                    let reply = self.wait(&mut batch, words, inlet, output).await?;
+                    let reply =
+                        self.wait(&mut batch, words, &request.arguments, inlet, output).await?;
+                    // To wait is not to be slow.
+                    batch.start = Instant::now();
                     batch.turn.ready(reply);
                 }
                 Ok(Parsed::Data(command)) => self.data(&mut batch, command, output).await?,
                 Ok(Parsed::Split(split)) => self.split(&mut batch, split, output).await?,
-                Ok(Parsed::Answer(reply)) if name == "ping" && self.is_deaf_to_commands() => {
+                Ok(Parsed::Answer(reply)) if is_ping && self.is_deaf_to_commands() => {
                     let text = if let Reply::Bulk(text) = reply { text } else { Bytes::new() };
                     batch.turn.ready(Reply::Array(vec![Reply::text("pong"), Reply::Bulk(text)]));
                 }
@@ -277,11 +321,13 @@ impl Connection {
                 Ok(Parsed::Connection(ConnectionCommand::Listen(topic, names))) => {
                     self.flush(&mut batch, output).await?;
                     self.listen(topic, names, output).await?;
+                    batch.confirmed(found, request);
                     continue;
                 }
                 Ok(Parsed::Connection(ConnectionCommand::Leave(topic, names))) => {
                     self.flush(&mut batch, output).await?;
                     self.leave(topic, names, output).await?;
+                    batch.confirmed(found, request);
                     continue;
                 }
                 Ok(Parsed::Connection(ConnectionCommand::Exec)) => {
@@ -293,7 +339,7 @@ impl Connection {
                 Ok(Parsed::Connection(command)) => {
                     // CLIENT LIST shows itself.
                     self.caller.entry.set_last(last, self.caller.version);
-                    let reply = self.connection(command);
+                    let reply = self.connection(command).await;
                     has_reply = reply.is_some();
                     batch.turn.ready(reply.unwrap_or(Reply::Ok));
                 }
@@ -319,85 +365,21 @@ impl Connection {
                 }
                 Ok(Parsed::Server(command)) => {
                     self.flush(&mut batch, output).await?;
-                    batch.turn.ready(server::run(&self.caller, command).await);
+                    batch.turn.ready(Box::pin(server::run(&self.caller, command)).await);
+                    self.follow_policy();
                 }
             }
             let (version, is_shown) = (self.caller.version, self.silence.answers() && has_reply);
-            batch.pending.push(Pending { name, version, is_shown, is_rejected, request });
+            batch.pending.push(Pending { found, version, is_shown, is_rejected, request });
             if self.closing {
                 break;
             }
         }
-        self.caller.entry.set_last(last, self.caller.version);
+        self.caller.entry.change(|about| {
+            (about.last_command, about.version) = (last, self.caller.version);
+            about.queued = self.transaction.is_open().then(|| self.transaction.queued().len());
+        });
         self.flush(&mut batch, output).await
-    }
-
-    /// Sends off what the turn has gathered, brings the client the replies, and begins another turn.
-    async fn flush<S: AsyncRead + AsyncWrite + Unpin>(
-        &mut self,
-        batch: &mut Batch,
-        output: &mut Output<'_, S>,
-    ) -> std::io::Result<()> {
-        if batch.pending.is_empty() {
-            return Ok(());
-        }
-        let turn = std::mem::replace(&mut batch.turn, Turn::new(&self.value_size));
-        let asked = turn.asks_for_values();
-        let mut replies = self.finish(turn).await;
-        for round in batch.rounds.drain(..) {
-            replies.push(Reply::Integer(round.count().await));
-        }
-        let took = batch.start.elapsed();
-        let mut largest = 0;
-        let mut long = std::mem::take(&mut batch.long).into_iter().peekable();
-        let too_large = Reply::from(ReplyError::reply_too_large());
-        // What comes after a write of this turn must not be seen by a read before it.
-        let may_repeat =
-            replies.contains(&too_large) && batch.pending.iter().all(Pending::only_reads);
-        for (place, (mut reply, pending)) in
-            replies.into_iter().zip(batch.pending.drain(..)).enumerate()
-        {
-            let words = long.next_if(|(at, _)| *at == place).map(|(_, words)| words);
-            let words = words.filter(|_| reply == too_large);
-            let is_repeated = may_repeat && words.is_none() && reply == too_large;
-            if is_repeated && pending.name == MGET && pending.is_shown {
-                let keys = &pending.request.arguments[1..];
-                Box::pin(self.tell_values(keys, pending.version, output)).await?;
-                tallies::count(pending.name, took, End::Done);
-                continue;
-            } else if is_repeated {
-                reply = Box::pin(self.repeat(&pending.request.arguments, output)).await?;
-            }
-            let end = match reply {
-                _ if pending.is_rejected => End::Rejected,
-                Reply::Error(_) if words.is_none() => End::Failed,
-                _ => End::Done,
-            };
-            tallies::count(pending.name, took, end);
-            if let Some(words) = words {
-                if pending.is_shown {
-                    self.tell_at_length(&words, pending.version, output).await?;
-                }
-                continue;
-            }
-            if let Reply::Error(error) = &reply {
-                tallies::refused(&error.code);
-            }
-            largest = largest.max(value_bytes(&reply, pending.name == MGET));
-            if pending.is_shown {
-                output.reply(reply, pending.version).await?;
-            }
-        }
-        if asked {
-            self.value_size.seen(largest);
-            self.caller.port.registry.sizes.seen(largest);
-        }
-        if self.answers.is_holding() {
-            output.write().await?;
-            self.answers.answered();
-        }
-        batch.turn = Turn::new(&self.value_size);
-        Ok(())
     }
 
     async fn data<S: AsyncRead + AsyncWrite + Unpin>(
@@ -411,6 +393,9 @@ impl Connection {
             return Ok(());
         }
         command.draw(&mut || self.caller.port.random());
+        if let Some(rights) = self.caller.login.limits() {
+            command = command.limited(rights);
+        }
         let Some(bucket) = command.bucket() else {
             batch.turn.ready(ReplyError::err("a command without a key").into());
             return Ok(());
@@ -505,19 +490,6 @@ impl Connection {
         Ok(self.finish(alone.turn).await.into_iter().next().unwrap_or(Reply::Nil))
     }
 
-    /// Asks anew, and alone, for what did not fit one answer with others.
-    async fn repeat<S: AsyncRead + AsyncWrite + Unpin>(
-        &mut self,
-        arguments: &[Bytes],
-        output: &mut Output<'_, S>,
-    ) -> std::io::Result<Reply> {
-        let parsed = resolve(arguments).and_then(|found| self.place(parse(found, arguments)?));
-        match parsed {
-            Ok(Parsed::Data(command)) => self.alone(Instant::now(), command, output).await,
-            _ => Ok(ReplyError::reply_too_large().into()),
-        }
-    }
-
     /// The replies to a turn, once there is room for them.
     async fn finish(&mut self, turn: Turn) -> Vec<Reply> {
         if turn.asks_for_values() {
@@ -526,6 +498,21 @@ impl Connection {
         }
         turn.finish(&self.caller.router, self.caller.mode()).await
     }
+}
+
+impl Drop for Connection {
+    fn drop(&mut self) {
+        self.stop_listening();
+    }
+}
+
+/// The command that was given a wrong number of arguments.
+fn misused(words: &[Bytes]) -> Option<Resolved> {
+    let command = lookup(words.first()?)?;
+    Some(Resolved {
+        command,
+        subcommand: words.get(1).and_then(|word| lookup_subcommand(command, word)),
+    })
 }
 
 /// Whether a command is carried out at once although others are being queued.
@@ -540,7 +527,7 @@ enum Next {
     Read(usize),
     /// There may be a message for it.
     News,
-    /// The node stops, and the client has nothing under way.
+    /// The node stops, and the client has nothing under way; or it has been idle for too long.
     MustGo,
     /// It has kept others waiting for too long.
     Outstayed,
@@ -553,6 +540,7 @@ async fn next<S: AsyncRead + AsyncWrite + Unpin>(
     held: &Held,
     listening: &Listening,
     is_between: bool,
+    idle_time_left: Option<Duration>,
 ) -> std::io::Result<Next> {
     tokio::select! {
         biased;
@@ -560,5 +548,7 @@ async fn next<S: AsyncRead + AsyncWrite + Unpin>(
         () = inlet.guest.told_to_go(), if is_between => Ok(Next::MustGo),
         () = held.outstayed() => Ok(Next::Outstayed),
         () = listening.stirred() => Ok(Next::News),
+        () = async { tokio::time::sleep(idle_time_left.unwrap_or_default()).await },
+            if idle_time_left.is_some() => Ok(Next::MustGo),
     }
 }

@@ -12,7 +12,7 @@ use tokio::sync::watch;
 /// What both ports of a node have in common.
 #[derive(Clone)]
 pub(crate) struct PortSettings {
-    /// What AUTH must give, if anything.
+    /// That of the default user, until the cluster is given one.
     pub password: Option<String>,
     /// TLS, if wanted.
     pub tls: Option<RedisAcceptor>,
@@ -26,6 +26,8 @@ pub(super) struct PortContext {
     pub(super) settings: PortSettings,
     pub(super) registry: Arc<Registry>,
     pub(super) metrics: PortMetrics,
+    /// Another one in each life of the process.
+    pub(super) run_id: u64,
     random: AtomicU64,
 }
 
@@ -38,7 +40,14 @@ impl PortContext {
         random: u64,
     ) -> Self {
         let metrics = PortMetrics::new(kind.name());
-        Self { kind, settings, registry, metrics, random: AtomicU64::new(random) }
+        Self {
+            kind,
+            settings,
+            registry,
+            metrics,
+            run_id: chance::mixed(!random),
+            random: AtomicU64::new(random),
+        }
     }
 
     pub(super) fn shutdown(&self) {

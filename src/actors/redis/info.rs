@@ -1,26 +1,34 @@
 //! INFO.
 
+mod sections;
+
 use super::caller::Caller;
 use super::census::Census;
 use super::{survey, tallies};
 use crate::actors::router::Mode;
-use crate::kv::REDIS_VERSION;
 use crate::net::message::MoveProgress;
-use std::fmt::Write;
+use sections::Lines;
 use std::sync::atomic::Ordering::Relaxed;
 
-const ALL: [&str; 11] = [
-    "server",
-    "clients",
-    "memory",
-    "persistence",
-    "stats",
-    "replication",
-    "cluster",
-    "keyspace",
-    "commandstats",
-    "errorstats",
-    "servers",
+/// Writes the lines of a section.
+type Section = fn(&Caller, &mut Lines);
+
+/// In Redis' order. `Keyspace` has to ask the groups, and is written apart.
+const SECTIONS: [(&str, Section); 14] = [
+    ("Server", sections::server),
+    ("Clients", sections::clients),
+    ("Memory", sections::memory),
+    ("Persistence", sections::persistence),
+    ("Stats", sections::stats),
+    ("Replication", replication),
+    ("CPU", sections::cpu),
+    ("Modules", |_, _| {}),
+    ("Commandstats", |_, out| tallies::lines(&mut out.0)),
+    ("Errorstats", |_, out| tallies::error_lines(&mut out.0)),
+    ("Latencystats", latencies),
+    ("Cluster", cluster),
+    ("Keyspace", |_, _| {}),
+    ("Servers", servers),
 ];
 
 /// Moves that are told one by one.
@@ -31,112 +39,84 @@ pub(super) async fn text(caller: &Caller, sections: &[String]) -> String {
     let is_named = |names: &[&str]| sections.iter().any(|wanted| names.contains(&wanted.as_str()));
     let everything = is_named(&["all", "everything"]);
     let most = everything || sections.is_empty() || is_named(&["default"]);
-    // This one is long and has to be asked for.
-    let is_wanted = |section: &str| {
-        is_named(&[section]) || if section == "commandstats" { everything } else { most }
-    };
-    let censuses = match is_wanted("keyspace") {
-        true => survey::newest(caller).await,
-        false => Vec::new(),
-    };
-    let mut out = String::new();
-    for section in ALL.iter().filter(|section| is_wanted(section)) {
-        if !out.is_empty() {
-            out.push_str("\r\n");
+    let mut out = Lines::default();
+    for (title, write) in SECTIONS {
+        // These are long and have to be asked for.
+        let is_meant =
+            if matches!(title, "Commandstats" | "Latencystats") { everything } else { most };
+        if is_meant || is_named(&[&title.to_ascii_lowercase()]) {
+            out.begin(title);
+            write(caller, &mut out);
+            if title == "Keyspace" {
+                keyspace(caller, &mut out).await;
+            }
         }
-        write_section(caller, section, &censuses, &mut out);
     }
-    out
+    out.0
 }
 
-fn write_section(caller: &Caller, section: &str, censuses: &[Census], out: &mut String) {
+/// Whether the caller's port takes writes.
+pub(super) fn is_master(caller: &Caller) -> bool {
+    caller.mode() == Mode::Cluster
+        || caller.router.shared().boards().values().any(|board| board.leads())
+}
+
+fn replication(caller: &Caller, out: &mut Lines) {
     let shared = caller.router.shared();
-    let context = &caller.port;
-    let mut title = section.to_owned();
-    title[..1].make_ascii_uppercase();
-    // Writing into a String cannot fail.
-    let _ = write!(out, "# {title}\r\n");
-    let mut line = |key: &str, value: &dyn std::fmt::Display| {
-        let _ = write!(out, "{key}:{value}\r\n");
-    };
-    match section {
-        "server" => {
-            line("redis_version", &REDIS_VERSION);
-            line("eraft_version", &env!("CARGO_PKG_VERSION"));
-            let mode = if context.kind.is_cluster() { "cluster" } else { "standalone" };
-            line("redis_mode", &mode);
-            line("os", &std::env::consts::OS);
-            line("arch_bits", &usize::BITS);
-            line("process_id", &std::process::id());
-            line("tcp_port", &caller.entry.local.port());
-            line("uptime_in_seconds", &(shared.mono().0 / 1_000));
-            line("node", &shared.node);
-        }
-        "clients" => {
-            line("connected_clients", &context.registry.count());
-            line("maxclients", &context.registry.connections_max);
-            line("blocked_clients", &context.registry.blocked.load(Relaxed));
-            let (keys, ending) = context.registry.awaited_keys();
-            line("total_blocking_keys", &keys);
-            line("total_blocking_keys_on_nokey", &ending);
-        }
-        "memory" => {
-            let memory = crate::actors::process::resident_bytes();
-            line("used_memory", &memory);
-            line("used_memory_rss", &memory);
-            line("memory_limit", &shared.budgets.memory);
-            let (requests, answers) = (&context.registry.room, &context.registry.answers);
-            line("clients_waiting_for_memory", &(requests.waiting() + answers.waiting()));
-        }
-        "persistence" => {
-            line("loading", &0);
-            line("aof_enabled", &1);
-            line("durability", &"every acknowledged write is synced on a majority");
-            line("disk_low", &u8::from(shared.disk.low.load(Relaxed)));
-            line("disk_slow", &u8::from(shared.health().slow));
-        }
-        "stats" => {
-            line("total_connections_received", &context.registry.accepted.load(Relaxed));
-            line("total_commands_processed", &context.registry.commands.load(Relaxed));
-            line("request_bytes_in_flight", &shared.requests.bytes.load(Relaxed));
-            line("forwarded_answers_lost", &shared.requests.answers_lost.load(Relaxed));
-        }
-        "replication" => {
-            let leads = shared.boards().values().any(|board| board.leads());
-            line("role", &if leads || caller.mode() == Mode::Cluster { "master" } else { "slave" });
-            line("connected_slaves", &shared.peers.connected().len());
-            let leases = shared.requests.on_leases.load(Relaxed);
-            line("lease_reads", &if leases { "on" } else { "off" });
-            line("lease_reads_served", &shared.requests.served_on_leases.load(Relaxed));
-        }
-        "cluster" => {
-            line("cluster_enabled", &u8::from(context.kind.is_cluster()));
-            // Of the moves that are driven from this node.
-            let (moves, waiting, rate) = shared.moving.reports.sum();
-            line("moves", &moves);
-            line("moves_buckets_waiting", &waiting);
-            line("moves_bytes_per_second", &rate);
-            for (place, one) in shared.moving.reports.told().iter().take(MOVES_SHOWN).enumerate() {
-                line(&format!("move{place}"), &move_fields(one));
-            }
-        }
-        "keyspace" => {
-            for (database, Census { keys, expires, average_ttl }) in censuses.iter().enumerate() {
-                if *keys > 0 {
-                    let fields = format!("keys={keys},expires={expires},avg_ttl={average_ttl}");
-                    line(&format!("db{database}"), &fields);
-                }
-            }
-        }
-        "commandstats" => tallies::lines(out),
-        "errorstats" => tallies::error_lines(out),
-        "servers" => {
-            if let Some(view) = shared.view() {
-                out.push_str(&view.servers_text());
-            }
-        }
-        _ => unreachable!("only sections of the list"),
+    out.add("role", if is_master(caller) { "master" } else { "slave" });
+    out.add("connected_slaves", shared.peers.connected().len());
+    out.add("master_failover_state", "no-failover");
+    let cluster = shared.routing().map(|routing| routing.table().cluster.to_string());
+    out.add("master_replid", format!("{:0>40}", cluster.unwrap_or_default()));
+    out.add("master_replid2", "0".repeat(40));
+    out.add("second_repl_offset", -1);
+    out.each(
+        "master_repl_offset repl_backlog_active repl_backlog_size repl_backlog_first_byte_offset \
+         repl_backlog_histlen",
+        0,
+    );
+    out.add("lease_reads", if shared.requests.on_leases.load(Relaxed) { "on" } else { "off" });
+    out.add("lease_reads_served", shared.requests.served_on_leases.load(Relaxed));
+}
+
+fn latencies(caller: &Caller, out: &mut Lines) {
+    let tuning = &caller.login.policy.tuning;
+    if tuning.tracks_latency {
+        tallies::latency_lines(&mut out.0, &tuning.percentiles);
     }
+}
+
+fn cluster(caller: &Caller, out: &mut Lines) {
+    let reports = &caller.router.shared().moving.reports;
+    out.add("cluster_enabled", u8::from(caller.port.kind.is_cluster()));
+    // Of the moves that are driven from this node.
+    let (moves, waiting, rate) = reports.sum();
+    out.add("moves", moves);
+    out.add("moves_buckets_waiting", waiting);
+    out.add("moves_bytes_per_second", rate);
+    for (place, one) in reports.told().iter().take(MOVES_SHOWN).enumerate() {
+        out.add(&format!("move{place}"), move_fields(one));
+    }
+}
+
+async fn keyspace(caller: &Caller, out: &mut Lines) {
+    if !sections::tells_of_keys(caller) {
+        return;
+    }
+    for (database, Census { keys, expires, average_ttl }) in
+        survey::newest(caller).await.iter().enumerate()
+    {
+        if *keys > 0 {
+            out.add(
+                &format!("db{database}"),
+                format!("keys={keys},expires={expires},avg_ttl={average_ttl}"),
+            );
+        }
+    }
+}
+
+fn servers(caller: &Caller, out: &mut Lines) {
+    out.0.extend(caller.router.shared().view().map(|view| view.servers_text()));
 }
 
 /// A move as `eraftctl moves` tells it. -1 stands for what is not known; why it stands still, if it does,

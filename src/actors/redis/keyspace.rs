@@ -278,13 +278,16 @@ async fn scan(caller: &Caller, wanted: ScanPage) -> Result<Page, Reply> {
     let start = u64::from(range.first.0) << crate::kv::HASH_BITS;
     let page = ScanPage { cursor: wanted.cursor.max(start), until: range.last.0 + 1, ..wanted };
     let reply = ask(caller, vec![group], Command::Scan(page)).await?.pop();
-    let (next, keys) = match reply {
+    let (next, mut keys) = match reply {
         Some(Reply::Array(mut parts)) if parts.len() == 2 => match (parts.pop(), parts.pop()) {
             (Some(Reply::Array(keys)), Some(Reply::Integer(next))) => (next.cast_unsigned(), keys),
             _ => return Err(ReplyError::err("a malformed page").into()),
         },
         _ => return Err(ReplyError::err("a malformed page").into()),
     };
+    if let Some(rights) = caller.login.limits() {
+        rights.screen_keys(&mut keys);
+    }
     if next != 0 {
         return Ok(Page { keys, next, is_last: false });
     }

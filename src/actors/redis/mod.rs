@@ -4,23 +4,40 @@
 //! retried through changes of leader. The *cluster* port serves the buckets led here and redirects
 //! otherwise, as Redis Cluster's clients expect.
 
+mod about;
+mod acl;
+mod audit;
 mod caller;
 mod census;
+mod chores;
 mod cluster;
 mod connection;
 mod context;
+mod denials;
+mod fixed;
+mod following;
 mod functions;
 mod held;
 mod info;
 mod keyspace;
 mod kind;
+mod latency;
+mod login;
+mod memory;
+mod monitors;
 mod output;
+mod pause;
 mod port;
+mod redacted;
 mod registry;
+mod sentinel;
 mod server;
+mod settings;
 mod shardgroup;
 mod silence;
 mod sizes;
+mod slowlog;
+mod standing;
 mod survey;
 mod tallies;
 mod together;

@@ -5,6 +5,7 @@
 
 use super::held::{FREE_BYTES, Room};
 use super::registry::Entry;
+use super::tallies::Counter;
 use crate::kv::Reply;
 use crate::kv::flow::Head;
 use crate::net::resp::{Paired, RespVersion, encode, encode_head, encode_push};
@@ -117,6 +118,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
                 return Err(io::ErrorKind::WriteZero.into());
             }
             entry.stir();
+            Counter::BytesOut.add(written);
         }
         entry.owes(0);
         // TLS may keep the end of it back.
@@ -137,7 +139,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
             () = self.entry.killed() => Ok(0),
         };
         self.entry.stir();
-        read
+        read.inspect(|bytes| Counter::BytesIn.add(*bytes))
     }
 
     /// Closes our side. When the client may still be sending, what comes is read for a moment, or the
@@ -226,14 +228,7 @@ mod tests {
         let (mut ours, _theirs) = tokio::io::duplex(1024);
         let entry = entry(&registry);
         let mut output = Output::new(&mut ours, entry.clone(), registry.answers.clone());
-        let all = crate::kv::parse::KillFilter {
-            id: None,
-            address: None,
-            local_address: None,
-            user: None,
-            normal: true,
-            skip_me: false,
-        };
+        let all = crate::kv::parse::KillFilter::default();
         let (error, killed) = tokio::join!(output.reply(large(), RespVersion::Resp2), async {
             tokio::task::yield_now().await;
             registry.kill(0, &all)

@@ -1,10 +1,13 @@
 //! A Redis port: binds, accepts, and runs a task per connection, on every worker thread.
 
 use super::caller::Caller;
+use super::chores;
 use super::connection::Connection;
 use super::context::{PortContext, PortSettings};
 use super::kind::PortKind;
+use super::login::Login;
 use super::registry::{Entry, Registry};
+use super::tallies::Counter;
 use crate::actors::router::{Addresses, Router};
 use crate::net::resp::RespVersion;
 use socket2::TcpKeepalive;
@@ -27,10 +30,6 @@ const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a connection without a word keeps its place when others want it: applications open theirs
 /// before they need them.
 const SILENCE: Duration = Duration::from_secs(10);
-/// How long a connection may stay without the password, where there is one.
-const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(60);
-/// How often it is looked for those that stay longer.
-const LOOK: Duration = Duration::from_secs(5);
 
 /// A bound port.
 pub(crate) struct Port {
@@ -84,9 +83,9 @@ impl Port {
     /// # Errors
     /// When the listener cannot be used on this thread.
     pub(crate) async fn serve(self, router: Router) -> io::Result<()> {
-        if self.context.settings.password.is_some() {
-            tokio::task::spawn_local(end_strangers(self.context.registry.clone()));
-        }
+        self.context.registry.chores.call_once(|| {
+            tokio::task::spawn_local(chores::run(self.context.clone(), router.shared()));
+        });
         let router = router.published_at(self.addresses);
         let local = self.listener.local_addr()?;
         let listener = tokio::net::TcpListener::from_std(self.listener)?;
@@ -115,6 +114,7 @@ impl Port {
             let _ = stream.set_nodelay(true);
             let Some(entry) = self.context.registry.open(address, local, SILENCE) else {
                 self.context.metrics.rejected.increment(1);
+                Counter::RejectedConnections.add(1);
                 refuse(stream, self.context.settings.tls.is_some());
                 continue;
             };
@@ -122,7 +122,12 @@ impl Port {
             tokio::task::spawn_local(async move {
                 let open = Open::new(context.clone(), entry.clone());
                 let version = RespVersion::Resp2;
-                let caller = Caller { port: context.clone(), router, entry, database: 0, version };
+                let login = Login::new(
+                    router.shared().policies.current(),
+                    context.settings.password.clone(),
+                );
+                let caller =
+                    Caller { port: context.clone(), router, entry, login, database: 0, version };
                 let mut connection = Connection::new(caller);
                 let ended = match &context.settings.tls {
                     None => run(&mut connection, stream).await,
@@ -155,14 +160,6 @@ fn refuse(stream: tokio::net::TcpStream, tls: bool) {
     }
 }
 
-/// Ends connections that do not give the password.
-async fn end_strangers(registry: Arc<Registry>) {
-    loop {
-        tokio::time::sleep(LOOK).await;
-        registry.end_strangers(AUTHENTICATION_TIMEOUT);
-    }
-}
-
 /// Waits for a handshake, for some time, and as long as its place is not needed.
 async fn in_time<T>(
     patience: Duration,
@@ -191,6 +188,7 @@ struct Open {
 impl Open {
     fn new(context: Arc<PortContext>, entry: Arc<Entry>) -> Self {
         context.metrics.accepted.increment(1);
+        Counter::Connections.add(1);
         context.metrics.open.increment(1.0);
         Self { context, entry }
     }

@@ -1,9 +1,17 @@
-//! The connections of a node, for CLIENT LIST, CLIENT KILL and the limit on their number.
+//! The connections of a node, for CLIENT LIST, CLIENT KILL and the limit on their number; and what they share.
 
+use super::about::About;
 use super::census::Newest;
+use super::denials::Denials;
+use super::following::Following;
 use super::held::Room;
 use super::kind::PortKind;
+use super::latency::Spikes;
+use super::monitors::Monitors;
+use super::pause::Pause;
 use super::sizes::Sizes;
+use super::slowlog::SlowLog;
+use crate::actors::hub::Ear;
 use crate::kv::Words;
 use crate::kv::parse::{KillFilter, Resolved};
 use crate::net::resp::RespVersion;
@@ -11,7 +19,7 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
@@ -28,10 +36,16 @@ pub(crate) struct Registry {
     pub sizes: Sizes,
     connections: Mutex<Connections>,
     last_id: AtomicU64,
-    /// All connections so far, for INFO.
-    pub accepted: AtomicU64,
-    /// All commands so far, for INFO.
-    pub commands: AtomicU64,
+    pub(super) slowlog: SlowLog,
+    pub(super) spikes: Spikes,
+    pub(super) denials: Denials,
+    pub(super) monitors: Monitors,
+    pub(super) pause: Pause,
+    pub(super) following: Following,
+    /// Held by who changes users or settings.
+    pub(super) changing: tokio::sync::Mutex<()>,
+    /// The first port that is served starts them.
+    pub(super) chores: Once,
     /// Connections that wait for something to take, for INFO.
     pub blocked: AtomicUsize,
     /// The keys at which they do, whether they end with them, and how many of them there are.
@@ -72,6 +86,8 @@ pub(crate) struct Entry {
     pub address: SocketAddr,
     /// Ours.
     pub local: SocketAddr,
+    /// What it gets without asking.
+    pub ear: Arc<Ear>,
     since: Instant,
     /// When something last came in or was taken, milliseconds after `since`.
     stirred: AtomicU64,
@@ -124,16 +140,6 @@ impl Drop for Blocked<'_> {
     }
 }
 
-#[derive(Debug, Default, Clone)]
-struct About {
-    name: String,
-    library: String,
-    library_version: String,
-    last_command: Option<Resolved>,
-    version: RespVersion,
-    database: u8,
-}
-
 impl Registry {
     /// Of a node that may have so many connections, and so many bytes of their large requests and answers.
     pub(crate) fn new(connections_max: usize, request_bytes: usize, answer_bytes: usize) -> Self {
@@ -144,8 +150,14 @@ impl Registry {
             sizes: Sizes::default(),
             connections: Mutex::default(),
             last_id: AtomicU64::new(0),
-            accepted: AtomicU64::new(0),
-            commands: AtomicU64::new(0),
+            slowlog: SlowLog::default(),
+            spikes: Spikes::default(),
+            denials: Denials::default(),
+            monitors: Monitors::default(),
+            pause: Pause::default(),
+            following: Following::default(),
+            changing: tokio::sync::Mutex::default(),
+            chores: Once::new(),
             blocked: AtomicUsize::new(0),
             awaited: Mutex::default(),
             census: Default::default(),
@@ -170,12 +182,12 @@ impl Registry {
         if is_full && !connections.end_stranger(|entry| entry.since.elapsed() >= patience) {
             return None;
         }
-        self.accepted.fetch_add(1, Relaxed);
         let id = self.last_id.fetch_add(1, Relaxed) + 1;
         let entry = Arc::new(Entry {
             id,
             address: canonical(address),
             local: canonical(local),
+            ear: Ear::new(id),
             since: Instant::now(),
             stirred: AtomicU64::new(0),
             held: AtomicUsize::new(0),
@@ -235,15 +247,19 @@ impl Registry {
         self.connections().all.len()
     }
 
+    /// All of them, the oldest first.
+    pub(super) fn entries(&self) -> Vec<Arc<Entry>> {
+        self.connections().all.values().cloned().collect()
+    }
+
+    /// The one of this number.
+    pub(super) fn entry(&self, id: u64) -> Option<Arc<Entry>> {
+        self.connections().all.get(&id).cloned()
+    }
+
     /// A line for each connection that `wanted` picks.
-    pub(crate) fn list(&self, wanted: impl Fn(u64) -> bool) -> String {
-        let connections = self.connections();
-        connections
-            .all
-            .values()
-            .filter(|entry| wanted(entry.id))
-            .map(|entry| entry.line())
-            .collect()
+    pub(crate) fn list(&self, wanted: impl Fn(&Entry) -> bool) -> String {
+        self.entries().iter().filter(|entry| wanted(entry)).map(|entry| entry.line()).collect()
     }
 
     /// Lets a connection that waits wait no more; whether there is one.
@@ -266,7 +282,8 @@ impl Registry {
         };
         let connections = self.connections();
         let fitting = connections.all.values().filter(|entry| {
-            filter.normal
+            filter.kind.is_none_or(|kind| kind == entry.about().kind())
+                && filter.user.as_ref().is_none_or(|user| *user == entry.about().user)
                 && filter.id.is_none_or(|id| id == entry.id)
                 && is(&filter.address, entry.address)
                 && is(&filter.local_address, entry.local)
@@ -280,28 +297,35 @@ impl Entry {
     /// Its line in CLIENT LIST.
     pub(crate) fn line(&self) -> String {
         let about = self.about();
-        let age = self.since.elapsed();
-        let idle = age.saturating_sub(Duration::from_millis(self.stirred.load(Relaxed)));
-        let (held, owed) = (self.held.load(Relaxed), self.owed.load(Relaxed));
+        let ([held, owed], [sub, psub, ssub]) = (self.buffers(), about.topics);
+        let multi = about.queued.map_or(-1, usize::cast_signed);
         format!(
-            "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} db={} sub=0 psub=0 ssub=0 multi=-1 \
+            "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} db={} \
+             sub={sub} psub={psub} ssub={ssub} multi={multi} \
              qbuf={held} qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem={owed} tot-mem={} \
-             events={} cmd={} user=default redir=-1 resp={} lib-name={} lib-ver={}\n",
+             events={} cmd={} user={} redir={} resp={} lib-name={} lib-ver={}\n",
             self.id,
             self.address,
             self.local,
             about.name,
-            age.as_secs(),
-            idle.as_secs(),
-            if self.is_blocked.load(Relaxed) { 'b' } else { 'N' },
+            self.since.elapsed().as_secs(),
+            self.idle().as_secs(),
+            about.flags(self.is_blocked.load(Relaxed)),
             about.database,
             held + owed,
             if owed > 0 { "rw" } else { "r" },
             about.last_command.map_or_else(|| "NULL".to_owned(), Resolved::full_name),
+            about.user,
+            about.redirect(),
             if about.version == RespVersion::Resp3 { 3 } else { 2 },
             about.library,
             about.library_version,
         )
+    }
+
+    /// Since something last came in or was taken.
+    pub(super) fn idle(&self) -> Duration {
+        self.since.elapsed().saturating_sub(Duration::from_millis(self.stirred.load(Relaxed)))
     }
 
     /// Something came in, or was taken.
@@ -320,11 +344,16 @@ impl Entry {
         self.owed.store(bytes, Relaxed);
     }
 
-    fn about(&self) -> About {
+    /// Bytes of requests that are not whole yet, and of replies that are not taken yet.
+    pub(super) fn buffers(&self) -> [usize; 2] {
+        [self.held.load(Relaxed), self.owed.load(Relaxed)]
+    }
+
+    pub(super) fn about(&self) -> About {
         self.about.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    fn change(&self, change: impl FnOnce(&mut About)) {
+    pub(super) fn change(&self, change: impl FnOnce(&mut About)) {
         change(&mut self.about.lock().unwrap_or_else(PoisonError::into_inner));
     }
 

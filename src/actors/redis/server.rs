@@ -1,37 +1,20 @@
-//! Commands about the node: INFO, CONFIG, CLUSTER, SHARDGROUP, WAIT, TIME, SHUTDOWN.
+//! Commands about the node: each goes to the file that answers it, the small ones stand here.
 
 use super::caller::Caller;
-use super::{cluster, info, shardgroup, tallies};
+use super::memory::Memory;
+use super::{acl, cluster, info, sentinel, settings, shardgroup, tallies};
 use crate::actors::rounds::Round;
+use crate::ids::Bucket;
+use crate::kv::acl::Rights;
 use crate::kv::parse::ServerCommand;
-use crate::kv::{Command, Question, Reply, ReplyError, glob};
+use crate::kv::{Command, Question, Reply, ReplyError};
 use crate::net::message::Tally;
-use crate::shard::{ConfigQuery, ConfigReply, Table};
-use bytes::Bytes;
+use crate::shard::{Address, ClusterView, ConfigQuery, ConfigReply, Table};
 use std::collections::BTreeSet;
-
-/// What CONFIG GET knows. Everything else is not a setting here.
-fn settings(caller: &Caller) -> Vec<(&'static str, String)> {
-    let clients_max = caller.port.registry.connections_max;
-    let value_bytes_max = caller.router.routing().map_or(0, |r| r.table().limits.value_bytes_max);
-    let cluster = caller.port.kind.is_cluster();
-    vec![
-        ("appendonly", "yes".into()),
-        ("appendfsync", "always".into()),
-        ("save", String::new()),
-        ("databases", if cluster { "1" } else { "16" }.into()),
-        ("maxclients", clients_max.to_string()),
-        ("maxmemory", "0".into()),
-        ("maxmemory-policy", "noeviction".into()),
-        ("proto-max-bulk-len", value_bytes_max.to_string()),
-        ("tcp-keepalive", "300".into()),
-        ("timeout", "0".into()),
-        ("cluster-enabled", if cluster { "yes" } else { "no" }.into()),
-    ]
-}
+use std::sync::atomic::Ordering::Relaxed;
 
 /// What all nodes together say about those who listen.
-fn pubsub(question: &Question, tallies: Vec<Tally>) -> Reply {
+fn pubsub(question: &Question, tallies: Vec<Tally>, limits: Option<&Rights>) -> Reply {
     let (mut names, mut numbers) = (BTreeSet::new(), Vec::new());
     for tally in tallies {
         match tally {
@@ -53,6 +36,7 @@ fn pubsub(question: &Question, tallies: Vec<Tally>) -> Reply {
         }
         Question::Patterns => count(names.len() as u64),
         Question::Channels { .. } | Question::Publish(_) => {
+            names.retain(|name| limits.is_none_or(|rights| rights.sees_channel(name)));
             Reply::Array(names.into_iter().map(Reply::Bulk).collect())
         }
     }
@@ -61,23 +45,31 @@ fn pubsub(question: &Question, tallies: Vec<Tally>) -> Reply {
 pub(super) async fn run(caller: &Caller, command: ServerCommand) -> Reply {
     let shared = caller.router.shared();
     let view = || cluster::view(&caller.router);
-    let of_view = |answer: &dyn Fn(&crate::shard::ClusterView) -> Reply| match view() {
+    let of_view = |answer: &dyn Fn(&ClusterView) -> Reply| match view() {
         Ok(view) => answer(&view),
         Err(error) => error.into(),
     };
     match command {
         ServerCommand::Info(sections) => Reply::Verbatim(info::text(caller, &sections).await),
-        ServerCommand::ConfigGet(asked) => {
-            let found = settings(caller)
-                .into_iter()
-                .filter_map(|(name, value)| Some((asked_as(&asked, name)?, Reply::text(value))));
-            Reply::Map(found.collect())
+        ServerCommand::ConfigGet(asked) => settings::get(caller, &asked),
+        ServerCommand::ConfigSet(pairs) => {
+            settings::set(caller, &pairs).await.unwrap_or_else(Reply::from)
         }
-        ServerCommand::ConfigSet(pairs) => config_set(&settings(caller), &pairs),
         ServerCommand::ConfigResetStat => {
             tallies::reset();
+            shared.key_counts.iter().for_each(|count| count.store(0, Relaxed));
             Reply::Ok
         }
+        ServerCommand::Acl(command) => acl::run(caller, command).await.unwrap_or_else(Reply::from),
+        ServerCommand::SlowLog(command) => caller.port.registry.slowlog.run(&command),
+        ServerCommand::Latency(command) => caller.port.registry.spikes.run(&command),
+        ServerCommand::Sentinel(command) => {
+            sentinel::run(caller, &command).unwrap_or_else(Reply::from)
+        }
+        ServerCommand::MemoryStats => Memory::of(caller).stats(),
+        ServerCommand::MemoryDoctor => Reply::Verbatim(Memory::of(caller).report()),
+        ServerCommand::Role => role(caller),
+        ServerCommand::LastSave => Reply::Integer((shared.wall().0 / 1_000).cast_signed()),
         ServerCommand::Time => {
             let now = shared.wall().0;
             let micros = (now % 1_000) * 1_000;
@@ -88,13 +80,13 @@ pub(super) async fn run(caller: &Caller, command: ServerCommand) -> Reply {
         }
         ServerCommand::PubSub(question) => {
             let tallies = Round::begin(&shared, question.clone()).finish().await;
-            pubsub(&question, tallies)
+            pubsub(&question, tallies, caller.login.limits())
         }
         // Every write that was answered is on a majority: there is nothing to wait for.
-        ServerCommand::Wait { .. } => of_view(&|view| {
-            let replicas = view.table().data_groups().map(|(_, group)| group.replicas.len()).min();
-            Reply::Integer(i64::try_from(replicas.unwrap_or(1) / 2).unwrap_or(0))
-        }),
+        ServerCommand::Wait { .. } => of_view(&followers),
+        ServerCommand::WaitAof => {
+            of_view(&|view| Reply::Array(vec![Reply::Integer(1), followers(view)]))
+        }
         // Any other SHUTDOWN ends the connection, which sees to it.
         ServerCommand::Shutdown { .. } => ReplyError::err("No shutdown in progress.").into(),
         ServerCommand::ClusterSlots => {
@@ -125,32 +117,29 @@ pub(super) async fn run(caller: &Caller, command: ServerCommand) -> Reply {
     }
 }
 
-/// The name of a setting in the answer of CONFIG GET: as it was asked for; `None` if it was not.
-fn asked_as(asked: &[Bytes], name: &str) -> Option<Reply> {
-    let literal = asked.iter().find(|word| word.eq_ignore_ascii_case(name.as_bytes()));
-    let fits = |word: &Bytes| glob::matches(&word.to_ascii_lowercase(), name.as_bytes());
-    literal
-        .map(|word| Reply::Bulk(word.clone()))
-        .or_else(|| asked.iter().any(fits).then(|| Reply::text(name)))
+/// How many replicas besides the leader have every acknowledged write.
+fn followers(view: &ClusterView) -> Reply {
+    let replicas = view.table().data_groups().map(|(_, group)| group.replicas.len()).min();
+    Reply::Integer(i64::try_from(replicas.unwrap_or(1) / 2).unwrap_or(0))
 }
 
-/// CONFIG SET. Settings are given when a node is started, so only what is as wanted already is OK.
-fn config_set(settings: &[(&str, String)], pairs: &[(Bytes, Bytes)]) -> Reply {
-    for (name, wanted) in pairs {
-        let shown = String::from_utf8_lossy(name);
-        let known = settings.iter().find(|(known, _)| name.eq_ignore_ascii_case(known.as_bytes()));
-        let text = match known {
-            None => {
-                format!("Unknown option or number of arguments for CONFIG SET - '{shown}'")
-            }
-            Some((_, value)) if value.as_bytes() != &wanted[..] => format!(
-                "CONFIG SET failed (possibly related to argument '{shown}') - can't set immutable config"
-            ),
-            Some(_) => continue,
-        };
-        return ReplyError::err(text).into();
+/// ROLE. A cluster port that leads nothing names who leads the first bucket.
+fn role(caller: &Caller) -> Reply {
+    if info::is_master(caller) {
+        return Reply::Array(vec![
+            Reply::text("master"),
+            Reply::Integer(0),
+            Reply::Array(Vec::new()),
+        ]);
     }
-    Reply::Ok
+    let (router, routing) = (&caller.router, caller.router.routing());
+    let leader = router.group_of(Bucket(0)).and_then(|group| router.leader(group));
+    let info = leader.and_then(|leader| routing.as_ref()?.table().nodes.get(&leader));
+    let address = info.and_then(|info| Address::parse(&info.cluster_port).ok());
+    let (host, port, state) =
+        address.map_or(("?", 0, "connect"), |it| (it.host, it.port, "connected"));
+    let [role, host, state] = ["slave", host, state].map(Reply::text);
+    Reply::Array(vec![role, host, Reply::Integer(port.into()), state, Reply::Integer(0)])
 }
 
 fn words(words: Vec<String>) -> Reply {
@@ -167,7 +156,7 @@ async fn old_version(caller: &Caller, version: u64) -> Reply {
                 let shared = caller.router.shared();
                 let alive = shared.peers.connected().into_iter().collect();
                 let groups = std::collections::BTreeMap::new();
-                let view = crate::shard::ClusterView::new(table.into(), shared.node, alive, groups);
+                let view = ClusterView::new(table.into(), shared.node, alive, groups);
                 words(view.shardgroup_words())
             }
             Err(error) => ReplyError::err(error.to_string()).into(),

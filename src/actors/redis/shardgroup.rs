@@ -5,7 +5,7 @@ use crate::actors::config;
 use crate::ids::{GroupId, NodeId, TableVersion};
 use crate::kv::parse::ServerCommand;
 use crate::kv::{Reply, ReplyError};
-use crate::shard::{Author, BucketRange, ConfigCommand, ConfigReply, Placement, Table};
+use crate::shard::{BucketRange, ConfigCommand, ConfigReply, Placement, Table};
 
 /// Asks the config group, and says OK when the table says so; the data moves after that.
 pub(super) async fn change(caller: &Caller, command: ServerCommand) -> Reply {
@@ -15,8 +15,7 @@ pub(super) async fn change(caller: &Caller, command: ServerCommand) -> Reply {
         Ok(command) => command,
         Err(why) => return ReplyError::err(why).into(),
     };
-    let by = Author::person("redis", caller.entry.address.ip().to_canonical());
-    match config::change_newest(&caller.router, by, command).await {
+    match config::change_newest(&caller.router, caller.author(), command).await {
         Ok(ConfigReply::Changed(_) | ConfigReply::Unchanged(_)) => Reply::Ok,
         Ok(ConfigReply::Refused(refusal)) => ReplyError::err(refusal.to_string()).into(),
         Ok(_) => ReplyError::err("an unexpected answer").into(),

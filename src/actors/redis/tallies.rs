@@ -1,15 +1,77 @@
-//! How often each command was carried out and how long that took, for INFO and for the metrics.
+//! What the ports count, for INFO and for the metrics: since the node began, or CONFIG RESETSTAT.
 
 use crate::actors::metrics;
+use crate::kv::Reply;
+use crate::kv::parse::Resolved;
+use crate::kv::spec::Spec;
 use ::metrics::Histogram;
+use bytes::Bytes;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// Of one command, since the node began or CONFIG RESETSTAT.
+/// A number of all connections together.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Counter {
+    Connections,
+    RejectedConnections,
+    Commands,
+    BytesIn,
+    BytesOut,
+    Errors,
+    DeniedLogins,
+    DeniedCommands,
+    DeniedKeys,
+    DeniedChannels,
+}
+
+const COUNTERS: usize = Counter::DeniedChannels as usize + 1;
+static COUNTS: [AtomicU64; COUNTERS] = [const { AtomicU64::new(0) }; COUNTERS];
+/// Each count as it was a second ago, and by how much it had grown then.
+static RATES: Mutex<[(u64, f64); COUNTERS]> = Mutex::new([(0, 0.0); COUNTERS]);
+
+impl Counter {
+    pub(super) fn add(self, more: usize) {
+        COUNTS[self as usize].fetch_add(more as u64, Relaxed);
+    }
+
+    pub(super) fn get(self) -> u64 {
+        COUNTS[self as usize].load(Relaxed)
+    }
+
+    pub(super) fn per_second(self) -> f64 {
+        locked(&RATES)[self as usize].1
+    }
+}
+
+/// So much time has passed since the rates were last worked out.
+pub(super) fn sample(passed: Duration) {
+    for ((before, rate), count) in locked(&RATES).iter_mut().zip(&COUNTS) {
+        let now = count.load(Relaxed);
+        (*before, *rate) = (now, now.saturating_sub(*before) as f64 / passed.as_secs_f64());
+    }
+}
+
+/// Each doubling of microseconds has 2^3 buckets, so a percentile is an eighth too high at most.
+const FINE_BITS: u32 = 3;
+/// Enough for hours.
+const BUCKETS: usize = 256;
+
+fn bucket_of(micros: u64) -> usize {
+    let shift = (micros | 1).ilog2().saturating_sub(FINE_BITS);
+    ((u64::from(shift) << FINE_BITS) + (micros >> shift)).min(BUCKETS as u64 - 1) as usize
+}
+
+/// The least microseconds that are too many for a bucket.
+fn end_of(bucket: usize) -> u64 {
+    let shift = (bucket >> FINE_BITS).saturating_sub(1);
+    ((bucket - (shift << FINE_BITS) + 1) as u64) << shift
+}
+
+/// Of one command or subcommand.
 #[derive(Debug, Default)]
 struct Tally {
     calls: AtomicU64,
@@ -18,6 +80,27 @@ struct Tally {
     rejected: AtomicU64,
     /// Other errors.
     failed: AtomicU64,
+    /// Calls by how long they took.
+    buckets: Box<[AtomicU64]>,
+}
+
+impl Tally {
+    fn new() -> Arc<Self> {
+        Arc::new(Self {
+            buckets: (0..BUCKETS).map(|_| AtomicU64::new(0)).collect(),
+            ..Self::default()
+        })
+    }
+
+    /// Microseconds, and how many calls took less.
+    fn cumulative(&self) -> Vec<(u64, u64)> {
+        let counts = self.buckets.iter().map(|count| count.load(Relaxed)).enumerate();
+        let sums = counts.filter(|(_, count)| *count > 0).scan(0, |sum, (bucket, count)| {
+            *sum += count;
+            Some((end_of(bucket), *sum))
+        });
+        sums.collect()
+    }
 }
 
 /// What became of a command.
@@ -31,32 +114,47 @@ pub(super) enum End {
     Failed,
 }
 
-static ALL: Mutex<BTreeMap<&'static str, Arc<Tally>>> = Mutex::new(BTreeMap::new());
+/// By full name.
+static ALL: Mutex<BTreeMap<String, Arc<Tally>>> = Mutex::new(BTreeMap::new());
 
 thread_local! {
-    /// Those of each command, made when first needed.
-    static KNOWN: RefCell<BTreeMap<&'static str, (Histogram, Arc<Tally>)>> =
+    /// Those of each row of the table, made when first needed; null for unknown commands.
+    static KNOWN: RefCell<BTreeMap<*const Spec, (Histogram, Arc<Tally>)>> =
         const { RefCell::new(BTreeMap::new()) };
 }
 
-fn all() -> std::sync::MutexGuard<'static, BTreeMap<&'static str, Arc<Tally>>> {
-    ALL.lock().unwrap_or_else(PoisonError::into_inner)
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// A command took so long.
-pub(super) fn count(command: &'static str, took: Duration, end: End) {
+pub(super) fn count(command: Option<Resolved>, took: Duration, end: End, tracks_latency: bool) {
+    let name = command.map_or("unknown", |found| found.command.name);
     if end != End::Done {
-        metrics::command_failed(command);
+        metrics::command_failed(name);
     }
     KNOWN.with_borrow_mut(|known| {
-        let (histogram, tally) = known.entry(command).or_insert_with(|| {
-            (metrics::command(command), all().entry(command).or_default().clone())
+        let row = command.map_or(std::ptr::null(), |found| std::ptr::from_ref(found.spec()));
+        let (histogram, tally) = known.entry(row).or_insert_with(|| {
+            let listed = |found: Resolved| {
+                locked(&ALL).entry(found.full_name()).or_insert_with(Tally::new).clone()
+            };
+            (metrics::command(name), command.map_or_else(Tally::new, listed))
         });
         histogram.record(took.as_secs_f64());
-        tally.calls.fetch_add(u64::from(end != End::Rejected), Relaxed);
-        tally.micros.fetch_add(took.as_micros() as u64, Relaxed);
-        tally.rejected.fetch_add(u64::from(end == End::Rejected), Relaxed);
-        tally.failed.fetch_add(u64::from(end == End::Failed), Relaxed);
+        if end == End::Rejected {
+            tally.rejected.fetch_add(1, Relaxed);
+            return;
+        }
+        let micros = took.as_micros() as u64;
+        tally.calls.fetch_add(1, Relaxed);
+        tally.micros.fetch_add(micros, Relaxed);
+        if end == End::Failed {
+            tally.failed.fetch_add(1, Relaxed);
+        }
+        if tracks_latency {
+            tally.buckets[bucket_of(micros)].fetch_add(1, Relaxed);
+        }
     });
 }
 
@@ -68,7 +166,8 @@ static ERRORS: Mutex<BTreeMap<String, u64>> = Mutex::new(BTreeMap::new());
 /// A client got an error of this code.
 pub(super) fn refused(code: &str) {
     metrics::error(code);
-    let mut errors = ERRORS.lock().unwrap_or_else(PoisonError::into_inner);
+    Counter::Errors.add(1);
+    let mut errors = locked(&ERRORS);
     if let Some(count) = errors.get_mut(code) {
         *count += 1;
     } else if errors.len() < ERRORS_MAX {
@@ -78,24 +177,25 @@ pub(super) fn refused(code: &str) {
 
 /// The lines of INFO's section `errorstats`.
 pub(super) fn error_lines(out: &mut String) {
-    for (code, count) in ERRORS.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+    for (code, count) in locked(&ERRORS).iter() {
         let _ = write!(out, "errorstat_{code}:count={count}\r\n");
     }
 }
 
 /// CONFIG RESETSTAT.
 pub(super) fn reset() {
-    ERRORS.lock().unwrap_or_else(PoisonError::into_inner).clear();
-    for tally in all().values() {
-        for number in [&tally.calls, &tally.micros, &tally.rejected, &tally.failed] {
-            number.store(0, Relaxed);
-        }
+    locked(&ERRORS).clear();
+    locked(&RATES).fill((0, 0.0));
+    COUNTS.iter().for_each(|count| count.store(0, Relaxed));
+    for tally in locked(&ALL).values() {
+        let sums = [&tally.calls, &tally.micros, &tally.rejected, &tally.failed];
+        tally.buckets.iter().chain(sums).for_each(|count| count.store(0, Relaxed));
     }
 }
 
 /// The lines of INFO's section `commandstats`.
 pub(super) fn lines(out: &mut String) {
-    for (name, tally) in all().iter() {
+    for (name, tally) in locked(&ALL).iter() {
         let [calls, micros, rejected, failed] =
             [&tally.calls, &tally.micros, &tally.rejected, &tally.failed]
                 .map(|number| number.load(Relaxed));
@@ -111,19 +211,63 @@ pub(super) fn lines(out: &mut String) {
     }
 }
 
+/// The lines of INFO's section `latencystats`.
+pub(super) fn latency_lines(out: &mut String, percentiles: &[f64]) {
+    for (name, tally) in locked(&ALL).iter() {
+        let sums = tally.cumulative();
+        let Some(&(most, calls)) = sums.last() else { continue };
+        let field = |percentile: &f64| {
+            let found =
+                sums.iter().find(|(_, sum)| *sum as f64 >= calls as f64 * percentile / 100.0);
+            format!("p{percentile}={}.000", found.map_or(most, |(micros, _)| *micros))
+        };
+        let fields: Vec<_> = percentiles.iter().map(field).collect();
+        let _ = write!(out, "latency_percentiles_usec_{name}:{}\r\n", fields.join(","));
+    }
+}
+
+/// LATENCY HISTOGRAM of these commands and their subcommands; without names, of all.
+pub(super) fn histograms(names: &[Bytes]) -> Reply {
+    let is_named = |name: &str| names.iter().any(|it| it.eq_ignore_ascii_case(name.as_bytes()));
+    let is_wanted = |name: &str| {
+        names.is_empty() || is_named(name) || name.split('|').next().is_some_and(is_named)
+    };
+    let number = |number: u64| Reply::Integer(number.cast_signed());
+    let all = locked(&ALL).clone();
+    let told = all.into_iter().filter(|(name, _)| is_wanted(name)).filter_map(|(name, tally)| {
+        let sums =
+            tally.cumulative().into_iter().map(|(micros, sum)| (micros.next_power_of_two(), sum));
+        let sums: BTreeMap<_, _> = sums.collect();
+        let calls = (Reply::text("calls"), number(*sums.values().last()?));
+        let sums = sums.into_iter().map(|(micros, sum)| (number(micros), number(sum)));
+        let sums = (Reply::text("histogram_usec"), Reply::Map(sums.collect()));
+        Some((Reply::text(name), Reply::Map(vec![calls, sums])))
+    });
+    Reply::Map(told.collect())
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn each_command_has_its_line() {
-        let took = Duration::from_micros(10);
-        for end in [End::Done, End::Failed, End::Rejected] {
-            count("tallied", took, end);
+    fn each_command_has_its_lines() {
+        for (micros, end) in [(10, End::Done), (1_000, End::Failed), (5, End::Rejected)] {
+            count(Resolved::by_full_name(b"client|id"), Duration::from_micros(micros), end, true);
         }
         let mut out = String::new();
         lines(&mut out);
-        let wanted = "cmdstat_tallied:calls=2,usec=30,usec_per_call=15.00,rejected_calls=1,failed_calls=1\r\n";
-        assert!(out.contains(wanted), "{out}");
+        latency_lines(&mut out, &[50.0, 99.9]);
+        let wanted = "cmdstat_client|id:calls=2,usec=1010,usec_per_call=505.00,rejected_calls=1,failed_calls=1\r\n\
+                      latency_percentiles_usec_client|id:p50=11.000,p99.9=1024.000\r\n";
+        assert_eq!(out, wanted);
+    }
+
+    #[test]
+    fn buckets_follow_each_other_without_gaps() {
+        for bucket in 0..BUCKETS - 1 {
+            assert_eq!([end_of(bucket) - 1, end_of(bucket)].map(bucket_of), [bucket, bucket + 1]);
+        }
+        assert_eq!(bucket_of(u64::MAX), BUCKETS - 1);
     }
 }

@@ -1,6 +1,6 @@
 //! What a connection queues between MULTI and EXEC.
 
-use crate::kv::parse::{ClientCommand, ConnectionCommand, Parsed, ServerCommand, Split};
+use crate::kv::parse::{ClientCommand, ConnectionCommand, Parsed, Resolved, ServerCommand, Split};
 use crate::kv::{Command, News, Reply, ReplyError};
 use crate::limits;
 use bytes::Bytes;
@@ -20,6 +20,8 @@ struct Queue {
     database: u8,
     commands: Vec<Command>,
     shapes: Vec<Shape>,
+    /// As the client wrote them.
+    words: Vec<(Resolved, Vec<Bytes>)>,
     bytes: usize,
     /// A command was refused: EXEC does nothing.
     has_failed: bool,
@@ -118,6 +120,18 @@ impl Transaction {
                 error.into()
             }
         }
+    }
+
+    /// Keeps the words of what was just queued: rights are judged again at EXEC, and keys are tracked then.
+    pub(super) fn remember(&mut self, found: Option<Resolved>, words: &[Bytes]) {
+        if let Some(queue) = self.queue.as_mut().filter(|queue| !queue.has_failed) {
+            queue.words.extend(found.map(|found| (found, words.to_vec())));
+        }
+    }
+
+    /// What is queued.
+    pub(super) fn queued(&self) -> &[(Resolved, Vec<Bytes>)] {
+        self.queue.as_ref().map_or(&[], |queue| &queue.words)
     }
 
     /// EXEC: what is to be carried out, or the answer.

@@ -129,7 +129,7 @@ pub(super) fn channels(found: Found, words: &[Bytes]) -> std::ops::Range<usize> 
 pub(super) fn all_keys(found: Found, words: &[Bytes]) -> Option<(u8, Denial)> {
     let uses = match (found.command.name, found.spec().name) {
         ("sort" | "sort_ro", _) => return Some((READ, Denial::Sort(sort_option(words)?))),
-        ("flushall" | "flushdb" | "swapdb", _) => WRITE,
+        ("flushall" | "flushdb", _) => WRITE,
         ("monitor", _) | ("slowlog", "get") => READ,
         ("dbsize" | "randomkey", _)
         | ("memory", "stats")

@@ -66,12 +66,14 @@ impl Rights {
     /// Whether a message is no event of a key that the user does not see.
     #[must_use]
     pub fn may_hear(&self, channel: &[u8], payload: &[u8]) -> bool {
-        match channel.strip_prefix(b"__keyspace@") {
-            Some(rest) => {
-                rest.splitn(2, |byte| *byte == b':').nth(1).is_none_or(|key| self.sees(key))
-            }
-            None => !channel.starts_with(b"__keyevent@") || self.sees(payload),
-        }
+        self.sees_channel(channel) && (!channel.starts_with(b"__keyevent@") || self.sees(payload))
+    }
+
+    /// Whether a channel is not named after such a key.
+    #[must_use]
+    pub fn sees_channel(&self, channel: &[u8]) -> bool {
+        let rest = channel.strip_prefix(b"__keyspace@").unwrap_or_default();
+        rest.splitn(2, |byte| *byte == b':').nth(1).is_none_or(|key| self.sees(key))
     }
 
     /// Takes the keys that the user does not see out of a list.

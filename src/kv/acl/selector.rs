@@ -2,7 +2,7 @@
 
 use super::needs::{self, Denial, READ, WRITE};
 use crate::kv::glob;
-use crate::kv::spec::{Found, Name, category, flag};
+use crate::kv::spec::{Found, MISSING, Name, category, flag};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -196,7 +196,7 @@ impl Selector {
 fn check_name(is_allowed: bool, name: &str) -> Result<(), &'static str> {
     let is_category =
         name.strip_prefix('@').is_some_and(|it| category::by_name(it.as_bytes()) != 0);
-    if is_category || Found::by_full_name(name.as_bytes()).is_some() {
+    if is_category || MISSING.contains(&name) || Found::by_full_name(name.as_bytes()).is_some() {
         return Ok(());
     }
     let (command, first) = name.rsplit_once('|').filter(|_| is_allowed).ok_or(UNKNOWN)?;

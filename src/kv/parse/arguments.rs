@@ -48,3 +48,10 @@ pub(super) fn key(word: &Bytes) -> Answer<Bytes> {
 pub(super) fn keys(words: &[Bytes]) -> Answer<Vec<Bytes>> {
     words.iter().map(key).collect()
 }
+
+/// Milliseconds to wait.
+pub(super) fn timeout(word: &[u8]) -> Answer<u64> {
+    let millis = number::integer(word)
+        .ok_or_else(|| ReplyError::err("timeout is not an integer or out of range"))?;
+    u64::try_from(millis).map_err(|_| ReplyError::err("timeout is negative"))
+}

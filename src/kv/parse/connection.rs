@@ -1,10 +1,11 @@
 //! The commands on the connection.
 
-use super::arguments::{Answer, database, integer, is, keys, shown};
+use super::arguments::{Answer, database, integer, is, keys, shown, timeout};
 use super::parsed::{
-    ClientCommand, ClientFilter, ConnectionCommand, Hello, Kill, KillFilter, Parsed, ReplyMode,
-    Resolved,
+    ClientCommand, ClientFilter, ClientType, ConnectionCommand, Hello, Kill, KillFilter, Parsed,
+    ReplyMode, Resolved,
 };
+use super::tracking;
 use crate::kv::spec::{Name, help};
 use crate::kv::{Reply, ReplyError, number};
 use bytes::Bytes;
@@ -107,6 +108,22 @@ fn client(found: Resolved, rest: &[Bytes]) -> Answer<Option<ClientCommand>> {
         }),
         ("no-evict", [on]) => ClientCommand::NoEvict(switch(on, "ON", "OFF")?),
         ("no-touch", [on]) => ClientCommand::NoTouch(switch(on, "ON", "OFF")?),
+        ("pause", [millis]) => ClientCommand::Pause { millis: timeout(millis)?, all: true },
+        ("pause", [millis, mode]) => {
+            let wrong = |_| ReplyError::err("CLIENT PAUSE mode must be WRITE or ALL");
+            ClientCommand::Pause {
+                all: switch(mode, "ALL", "WRITE").map_err(wrong)?,
+                millis: timeout(millis)?,
+            }
+        }
+        ("pause", _) => return Err(ReplyError::syntax()),
+        ("unpause", _) => ClientCommand::Unpause,
+        ("tracking", [on, options @ ..]) => {
+            ClientCommand::Tracking(tracking::parse(switch(on, "ON", "OFF")?, options)?)
+        }
+        ("caching", [yes]) => ClientCommand::Caching(switch(yes, "YES", "NO")?),
+        ("getredir", _) => ClientCommand::GetRedirect,
+        ("trackinginfo", _) => ClientCommand::TrackingInfo,
         ("list", rest) => ClientCommand::List(list(rest)?),
         ("kill", rest) => ClientCommand::Kill(kill(rest)?),
         ("unblock", [id, how @ ..]) => ClientCommand::Unblock {
@@ -128,9 +145,7 @@ fn client(found: Resolved, rest: &[Bytes]) -> Answer<Option<ClientCommand>> {
 fn list(rest: &[Bytes]) -> Answer<ClientFilter> {
     match rest {
         [] => Ok(ClientFilter::All),
-        [option, kind] if is(option, "TYPE") => {
-            Ok(if is_normal(kind)? { ClientFilter::All } else { ClientFilter::None })
-        }
+        [option, kind] if is(option, "TYPE") => Ok(ClientFilter::Type(client_type(kind)?)),
         [option, ids @ ..] if is(option, "ID") && !ids.is_empty() => {
             // Nobody has 0, or less.
             let id = |word: &Bytes| match number::integer(word) {
@@ -147,14 +162,7 @@ fn kill(rest: &[Bytes]) -> Answer<Kill> {
     if let [address] = rest {
         return Ok(Kill::Address(address.clone()));
     }
-    let mut filter = KillFilter {
-        id: None,
-        address: None,
-        local_address: None,
-        user: None,
-        normal: true,
-        skip_me: true,
-    };
+    let mut filter = KillFilter { skip_me: true, ..KillFilter::default() };
     let (options, odd) = rest.as_chunks::<2>();
     for [option, value] in options {
         match option {
@@ -166,12 +174,9 @@ fn kill(rest: &[Bytes]) -> Answer<Kill> {
             }
             option if is(option, "ADDR") => filter.address = Some(value.clone()),
             option if is(option, "LADDR") => filter.local_address = Some(value.clone()),
-            option if is(option, "TYPE") => filter.normal = is_normal(value)?,
+            option if is(option, "TYPE") => filter.kind = Some(client_type(value)?),
             option if is(option, "SKIPME") => filter.skip_me = switch(value, "YES", "NO")?,
             option if is(option, "USER") => {
-                if !is_default(value) {
-                    return Err(ReplyError::err(format!("No such user '{}'", shown(value))));
-                }
                 filter.user = Some(value.clone());
             }
             _ => return Err(ReplyError::syntax()),
@@ -180,18 +185,15 @@ fn kill(rest: &[Bytes]) -> Answer<Kill> {
     if odd.is_empty() { Ok(Kill::Filter(filter)) } else { Err(ReplyError::syntax()) }
 }
 
-/// The one user there is; names of users know upper and lower case.
-fn is_default(user: &[u8]) -> bool {
-    user == b"default"
-}
-
-/// Whether a type of clients is that of all of ours, or another that Redis knows.
-fn is_normal(kind: &[u8]) -> Answer<bool> {
+fn client_type(kind: &[u8]) -> Answer<ClientType> {
     if is(kind, "normal") {
-        return Ok(true);
+        return Ok(ClientType::Normal);
     }
-    if ["master", "replica", "slave", "pubsub"].iter().any(|other| is(kind, other)) {
-        return Ok(false);
+    if is(kind, "pubsub") {
+        return Ok(ClientType::PubSub);
+    }
+    if ["master", "replica", "slave"].iter().any(|other| is(kind, other)) {
+        return Ok(ClientType::Replication);
     }
     Err(ReplyError::err(format!("Unknown client type '{}'", shown(kind))))
 }

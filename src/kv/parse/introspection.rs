@@ -34,8 +34,7 @@ pub(super) fn parse(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
 }
 
 fn list(rest: &[Bytes]) -> Answer<Reply> {
-    let everything =
-        || Found::all().flat_map(|found| [found].into_iter().chain(found.subcommands()));
+    let everything = Found::with_subcommands;
     let names: Vec<String> = match rest {
         [] => everything().map(Found::full_name).collect(),
         [filter, kind, value] if is(filter, "FILTERBY") => match kind {

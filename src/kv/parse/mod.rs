@@ -9,6 +9,7 @@ mod databases;
 mod expiry;
 mod introspection;
 mod keyspace;
+mod operating;
 mod parsed;
 mod parts;
 mod pubsub;
@@ -19,11 +20,13 @@ mod split;
 mod strings;
 #[cfg(test)]
 mod tests;
+mod tracking;
 
 pub use databases::{across, chosen};
 pub use parsed::{
-    ClientCommand, ClientFilter, ConnectionCommand, Hello, Kill, KillFilter, Parsed, ReplyMode,
-    Resolved, ServerCommand,
+    AclCommand, ClientCommand, ClientFilter, ClientType, ConnectionCommand, Hello, Kill,
+    KillFilter, LatencyCommand, Parsed, ReplyMode, Resolved, SentinelCommand, ServerCommand,
+    SlowLogCommand, TrackingOptions,
 };
 pub use parts::COMMAND_BYTES_MAX;
 pub use resolve::{parse, resolve};

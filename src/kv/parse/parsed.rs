@@ -70,6 +70,8 @@ pub enum ConnectionCommand {
     Listen(Topic, Vec<Bytes>),
     /// UNSUBSCRIBE and its kin; without names to nothing of this kind any more.
     Leave(Topic, Vec<Bytes>),
+    /// MONITOR.
+    Monitor,
 }
 
 /// HELLO with its options.
@@ -115,15 +117,56 @@ pub enum ClientCommand {
     NoEvict(bool),
     /// NO-TOUCH: answer OK.
     NoTouch(bool),
+    /// Lets commands wait.
+    Pause {
+        /// For so long.
+        millis: u64,
+        /// All of them, not only writes.
+        all: bool,
+    },
+    /// Ends that.
+    Unpause,
+    /// TRACKING ON, or OFF.
+    Tracking(Option<TrackingOptions>),
+    /// Whether the keys of the next command are tracked.
+    Caching(bool),
+    /// Where invalidations go.
+    GetRedirect,
+    /// How it tracks.
+    TrackingInfo,
 }
 
-/// Which connections CLIENT LIST shows. All ours are "normal".
+/// CLIENT TRACKING ON.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct TrackingOptions {
+    /// The connection that is told in its place.
+    pub redirect: Option<u64>,
+    /// In broadcast mode at least one, else none.
+    pub prefixes: Vec<Bytes>,
+    /// What CLIENT CACHING may say: yes with OPTIN, no with OPTOUT.
+    pub caching: Option<bool>,
+    /// It is not told of its own writes.
+    pub no_loop: bool,
+}
+
+/// The types of clients that Redis knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClientType {
+    /// Listens to nothing.
+    Normal,
+    /// Listens to channels or patterns.
+    PubSub,
+    /// A master or a replica: no client here is.
+    Replication,
+}
+
+/// Which connections CLIENT LIST shows.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ClientFilter {
     /// Every one.
     All,
-    /// None: of a type that we do not have.
-    None,
+    /// Those of a type.
+    Type(ClientType),
     /// Those with these numbers.
     Ids(Vec<u64>),
 }
@@ -138,7 +181,7 @@ pub enum Kill {
 }
 
 /// Which connections CLIENT KILL closes: those that fit everything given.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct KillFilter {
     /// The connection's number.
     pub id: Option<u64>,
@@ -148,8 +191,8 @@ pub struct KillFilter {
     pub local_address: Option<Bytes>,
     /// The user.
     pub user: Option<Bytes>,
-    /// False: a type that we do not have, so none fits.
-    pub normal: bool,
+    /// The type.
+    pub kind: Option<ClientType>,
     /// The connection that asks is spared.
     pub skip_me: bool,
 }
@@ -185,6 +228,24 @@ pub enum ServerCommand {
         /// Milliseconds; 0 means without end.
         timeout_ms: u64,
     },
+    /// WAITAOF: they are on their disks, too.
+    WaitAof,
+    /// ACL.
+    Acl(AclCommand),
+    /// SLOWLOG.
+    SlowLog(SlowLogCommand),
+    /// LATENCY.
+    Latency(LatencyCommand),
+    /// SENTINEL.
+    Sentinel(SentinelCommand),
+    /// MEMORY STATS.
+    MemoryStats,
+    /// MEMORY DOCTOR.
+    MemoryDoctor,
+    /// ROLE.
+    Role,
+    /// LASTSAVE.
+    LastSave,
     /// PUBSUB.
     PubSub(Question),
     /// SHUTDOWN.
@@ -239,4 +300,54 @@ pub enum ServerCommand {
         /// Slots: first and last of each range.
         ranges: Vec<(Bucket, Bucket)>,
     },
+}
+
+/// ACL.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "each is the subcommand of its name")]
+pub enum AclCommand {
+    SetUser { name: Bytes, rules: Vec<Bytes> },
+    DelUser(Vec<Bytes>),
+    GetUser(Bytes),
+    List,
+    Users,
+    WhoAmI,
+    DryRun { name: Bytes, words: Vec<Bytes> },
+    GenPass { digits: usize },
+    Log { count: usize },
+    LogReset,
+}
+
+/// SLOWLOG.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "each is the subcommand of its name")]
+pub enum SlowLogCommand {
+    Get { count: usize },
+    Len,
+    Reset,
+}
+
+/// LATENCY, with the names of events or commands.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "each is the subcommand of its name")]
+pub enum LatencyCommand {
+    Doctor,
+    Graph(Bytes),
+    Histogram(Vec<Bytes>),
+    History(Bytes),
+    Latest,
+    Reset(Vec<Bytes>),
+}
+
+/// SENTINEL, with the name of the master.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[expect(missing_docs, reason = "each is the subcommand of its name")]
+pub enum SentinelCommand {
+    CkQuorum(Bytes),
+    GetMasterAddr(Bytes),
+    Master(Bytes),
+    Masters,
+    MyId,
+    Replicas(Bytes),
+    Sentinels(Bytes),
 }

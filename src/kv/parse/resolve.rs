@@ -3,7 +3,7 @@
 use super::arguments::{Answer, key, shown};
 use super::parsed::{Parsed, Resolved};
 use super::parts::fitting;
-use super::{connection, introspection, keyspace, pubsub, scripts, server, strings};
+use super::{connection, introspection, keyspace, operating, pubsub, scripts, server, strings};
 use crate::kv::spec::{Found, Name, help, lookup, lookup_subcommand};
 use crate::kv::{Command, ReplyError, Words};
 use bytes::Bytes;
@@ -135,6 +135,16 @@ pub fn parse(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
         | N::PUnsubscribe
         | N::SUnsubscribe
         | N::PubSub => pubsub::parse(found, arguments),
+        N::Acl
+        | N::LastSave
+        | N::Latency
+        | N::Lolwut
+        | N::Module
+        | N::Monitor
+        | N::Role
+        | N::Sentinel
+        | N::SlowLog
+        | N::WaitAof => operating::parse(found, arguments),
         N::Command => introspection::parse(found, arguments),
         N::Config
         | N::Info

@@ -1,11 +1,11 @@
 //! The commands on the node and the cluster.
 
-use super::arguments::{Answer, integer, is, key};
+use super::arguments::{Answer, integer, is, key, timeout};
 use super::keyspace::page;
 use super::parsed::{Parsed, Resolved, ServerCommand};
 use crate::ids::Bucket;
 use crate::kv::spec::{Name, help};
-use crate::kv::{Command, Describe, Reply, ReplyError, number};
+use crate::kv::{Command, Describe, Reply, ReplyError};
 use crate::limits::BUCKETS;
 use crate::shard::bucket_of;
 use bytes::Bytes;
@@ -22,12 +22,19 @@ pub(super) fn parse(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
             Some(command) => command,
             None => return Ok(Parsed::Answer(help(found.command))),
         },
-        Name::Memory => {
-            return match rest {
-                [word, options @ ..] if name == "usage" => memory_usage(word, options),
-                _ => Ok(Parsed::Answer(help(found.command))),
-            };
-        }
+        Name::Memory => match (name, rest) {
+            ("usage", [word, options @ ..]) => return memory_usage(word, options),
+            ("stats", _) => ServerCommand::MemoryStats,
+            ("doctor", _) => ServerCommand::MemoryDoctor,
+            // Both as a Redis answers that is built without jemalloc.
+            ("purge", _) => return Ok(Parsed::Answer(Reply::Ok)),
+            ("malloc-stats", _) => {
+                return Ok(Parsed::Answer(Reply::text(
+                    "Stats not supported for the current allocator",
+                )));
+            }
+            _ => return Ok(Parsed::Answer(help(found.command))),
+        },
         Name::Cluster => match (name, rest) {
             ("keyslot", [word]) => {
                 let slot = Reply::Integer(bucket_of(word).0.into());
@@ -140,12 +147,8 @@ fn slot_of(number: i64) -> Option<Bucket> {
 }
 
 fn wait(arguments: &[Bytes]) -> Answer<ServerCommand> {
-    let [_, replicas, timeout] = arguments else { return Err(ReplyError::arity("wait")) };
-    let replicas = integer(replicas)?;
-    let timeout = number::integer(timeout)
-        .ok_or_else(|| ReplyError::err("timeout is not an integer or out of range"))?;
-    let timeout_ms = u64::try_from(timeout).map_err(|_| ReplyError::err("timeout is negative"))?;
-    Ok(ServerCommand::Wait { replicas, timeout_ms })
+    let [_, replicas, millis] = arguments else { return Err(ReplyError::arity("wait")) };
+    Ok(ServerCommand::Wait { replicas: integer(replicas)?, timeout_ms: timeout(millis)? })
 }
 
 fn shutdown(options: &[Bytes]) -> Answer<ServerCommand> {

@@ -109,7 +109,6 @@ const ERRORS: &[(&str, &str)] = &[
     ("client list TYPE x", "ERR Unknown client type 'x'"),
     ("client kill ID 0", "ERR client-id should be greater than 0"),
     ("client kill foo bar", SYNTAX), ("client kill ID 1 ADDR", SYNTAX),
-    ("client kill USER nobody", "ERR No such user 'nobody'"),
     ("command getkeys foo a", "ERR Invalid command specified"),
     ("command getkeys ping a", "ERR The command has no key arguments"),
     ("command getkeys get a b", "ERR Invalid number of arguments specified for command"),

@@ -31,6 +31,11 @@ impl Found {
         COMMANDS.iter().map(|command| Self { command, subcommand: None })
     }
 
+    /// All commands, each followed by its subcommands.
+    pub fn with_subcommands() -> impl Iterator<Item = Self> {
+        Self::all().flat_map(|found| [found].into_iter().chain(found.subcommands()))
+    }
+
     /// Its subcommands.
     pub fn subcommands(self) -> impl Iterator<Item = Self> {
         let command = self.command;
@@ -190,6 +195,6 @@ mod tests {
         let Reply::Array(client) = Found::by_full_name(b"client").unwrap().info() else { panic!() };
         let Reply::Array(subcommands) = &client[9] else { panic!() };
         let Reply::Array(subcommand) = &subcommands[0] else { panic!() };
-        assert_eq!(subcommand[0], Reply::text("client|getname"));
+        assert_eq!(subcommand[0], Reply::text("client|caching"));
     }
 }

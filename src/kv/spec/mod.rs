@@ -5,6 +5,8 @@ mod cluster;
 pub(in crate::kv) mod facts;
 mod introspection;
 mod keyspace;
+mod missing;
+mod operating;
 mod pubsub;
 mod scripting;
 mod server;
@@ -13,4 +15,5 @@ mod table;
 
 pub use facts::{KeySpec, Name, Spec, category, flag};
 pub use introspection::{Found, help, key_flags};
+pub use missing::MISSING;
 pub use table::{COMMANDS, lookup, lookup_subcommand};

@@ -27,7 +27,9 @@ const fn config(name: &'static str, arity: i8, flags: u32) -> Spec {
 
 #[rustfmt::skip]
 const CLIENT: &[Spec] = &[
+    client("caching", 3, NOSCRIPT).since("6.0.0", "Says whether the keys of the next command are tracked."),
     client("getname", 2, NOSCRIPT).since("2.6.9", "The name of this connection."),
+    client("getredir", 2, NOSCRIPT).since("6.0.0", "The connection that gets this one's invalidations."),
     client("help", 2, 0).since("5.0.0", "Lists the subcommands."),
     client("id", 2, NOSCRIPT).since("5.0.0", "The number of this connection."),
     client("info", 2, NOSCRIPT).since("6.2.0", "Describes this connection.").tips(CHANGING),
@@ -37,11 +39,15 @@ const CLIENT: &[Spec] = &[
         .costs("O(N) for N connections").tips(CHANGING),
     client("no-evict", 3, ADMIN | NOSCRIPT).since("7.0.0", "Accepted; connections are not evicted."),
     client("no-touch", 3, NOSCRIPT).since("7.2.0", "Accepted; reading a key changes nothing."),
+    client("pause", -3, ADMIN | NOSCRIPT).since("3.0.0", "Lets the commands of this node's clients wait, or their writes."),
     client("reply", 3, NOSCRIPT).since("3.2.0", "Turns replies off and on."),
     client("setinfo", 4, NOSCRIPT).since("7.2.0", "Says which library the client is."),
     client("setname", 3, NOSCRIPT).since("2.6.9", "Names this connection."),
+    client("tracking", -3, NOSCRIPT).since("6.0.0", "Tells a client when keys change of which it keeps copies."),
+    client("trackinginfo", 2, NOSCRIPT).since("6.2.0", "Describes how this connection tracks keys."),
     client("unblock", -3, ADMIN | NOSCRIPT)
         .since("5.0.0", "Lets a connection of this node that waits wait no more."),
+    client("unpause", 2, ADMIN | NOSCRIPT).since("6.2.0", "Ends a pause."),
 ];
 
 #[rustfmt::skip]
@@ -66,8 +72,8 @@ const CONFIG: &[Spec] = &[
         .costs("O(N) for N patterns"),
     config("help", 2, 0).since("5.0.0", "Lists the subcommands."),
     config("resetstat", 2, ADMIN | NOSCRIPT).since("2.0.0", "Sets the statistics back to zero."),
-    config("rewrite", 2, ADMIN | NOSCRIPT).since("2.8.0", "Refused: settings come from the outside."),
-    config("set", -4, ADMIN | NOSCRIPT).since("2.0.0", "Changes settings.")
+    config("rewrite", 2, ADMIN | NOSCRIPT).since("2.8.0", "Refused: what CONFIG SET changes is kept without it."),
+    config("set", -4, ADMIN | NOSCRIPT).since("2.0.0", "Changes settings, at all nodes.")
         .costs("O(N) for N settings")
         .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
 ];
@@ -76,7 +82,11 @@ const MEASURED: &[KeySpec] = &[KeySpec::new(2, 0, 1, &["RO"])];
 
 #[rustfmt::skip]
 const MEMORY: &[Spec] = &[
+    server(Name::Memory, "doctor", 2, 0).since("4.0.0", "Describes this node's memory to people."),
     server(Name::Memory, "help", 2, OPEN).since("4.0.0", "Lists the subcommands."),
+    server(Name::Memory, "malloc-stats", 2, 0).since("4.0.0", "Says that the allocator keeps no statistics."),
+    server(Name::Memory, "purge", 2, 0).since("4.0.0", "Accepted; the allocator gives memory back by itself."),
+    server(Name::Memory, "stats", 2, 0).since("4.0.0", "Describes this node's memory to clients."),
     server(Name::Memory, "usage", -3, READONLY).keys(MEASURED)
         .since("4.0.0", "The bytes that a key and its value take."),
 ];
@@ -94,7 +104,7 @@ pub(super) const COMMANDS: &[Spec] = &[
     transaction(Name::Unwatch, "unwatch", 1, FAST).since("2.2.0", "Watches no key any more."),
     transaction(Name::Watch, "watch", -2, FAST | NO_MULTI).keys(&[KeySpec::new(1, -1, 1, &["RO"])])
         .since("2.2.0", "Lets EXEC do nothing if a key has changed until then.").costs("O(N) for N keys"),
-    connection(Name::Auth, "auth", -2, GREETING).since("1.0.0", "Shows the password."),
+    connection(Name::Auth, "auth", -2, GREETING).since("1.0.0", "Logs in, as the default user or another."),
     connection(Name::Client, "client", -2, 0).of("connection", 0).subcommands(CLIENT)
         .since("2.4.0", "Connections and their settings.").costs("depends on the subcommand"),
     connection(Name::Echo, "echo", 2, OPEN | FAST).since("1.0.0", "Answers what it is given."),

@@ -2,7 +2,7 @@
 //! packed into one number in lower case, through a small hash table that the compiler fills.
 
 use super::facts::{Name, Spec};
-use super::{cluster, keyspace, pubsub, scripting, server, strings};
+use super::{cluster, keyspace, operating, pubsub, scripting, server, strings};
 use crate::kv::types;
 
 /// All commands, in no order that means anything.
@@ -26,6 +26,7 @@ const FAMILIES: &[&[Spec]] = &[
     pubsub::COMMANDS,
     scripting::COMMANDS,
     server::COMMANDS,
+    operating::COMMANDS,
     cluster::COMMANDS,
 ];
 

@@ -4,6 +4,7 @@
 
 mod admin;
 mod peer;
+mod ports;
 mod pubsub;
 mod unit;
 mod vitals;
@@ -16,6 +17,7 @@ pub use peer::{
     AGES_PROTOCOL, DETOURS_PROTOCOL, GroupMessages, Identity, PeerMessage, Pulse, RaftFrame,
     SnapshotFrame,
 };
+pub use ports::PortMessage;
 pub use pubsub::{PUBSUB_PROTOCOL, Tally};
 pub(crate) use unit::COMMAND_WRAPPING_BYTES;
 pub use unit::{Answer, Ask, Await, Hold, Outcome, Piece, Refusal, Unit, UnitId, Wanted, Work};

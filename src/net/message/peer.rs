@@ -1,5 +1,6 @@
 //! What nodes say to each other, by lane.
 
+use super::ports::PortMessage;
 use super::pubsub::Tally;
 use super::unit::{Answer, Unit};
 use crate::age::Memory;
@@ -134,6 +135,8 @@ pub enum PeerMessage {
     Ask(u64, Question),
     /// The answer to `Ask`.
     Tell(u64, Tally),
+    /// From Redis ports to Redis ports; answered, if at all, by `Tell` with the same number.
+    Ports(u64, PortMessage),
 }
 
 /// Who a node is, told during birth.

@@ -9,6 +9,7 @@ mod groups;
 mod helpers;
 mod moves;
 mod nodes;
+mod settings;
 
 use super::change::ConfigCommand;
 use super::owners::Bounds;
@@ -74,7 +75,8 @@ impl Table {
             ConfigCommand::CancelMoves(pair) => moves::cancel(&mut after, *pair)?,
             ConfigCommand::SetMoveRate(rate) => moves::rate(&mut after, *rate)?,
             ConfigCommand::OwnerReport(claims) => buckets::report(&mut after, claims)?,
-            ConfigCommand::Raise(level) => after.feature_level = after.feature_level.max(*level),
+            ConfigCommand::Raise(level) => settings::raise(&mut after, *level),
+            ConfigCommand::Configure(change) => settings::change(&mut after, change)?,
             ConfigCommand::PreferLeader { group, node } => {
                 groups::prefer_leader(&mut after, *group, *node)?;
             }

@@ -73,6 +73,7 @@ fn row(request: &AdminRequest) -> [Verdict; 3] {
             | Change::Recover { .. }
             | Change::AdoptDisk { .. }
             | Change::OwnerReport(_)
+            | Change::Configure(_)
             | Change::Raise(_)                    => [NOBODY, NOBODY,     NOBODY],
         },
     }
@@ -147,6 +148,7 @@ mod tests {
         ("OwnerReport", "...."),
         ("Raise", "...."),
         ("PreferLeader", "a..."),
+        ("Configure", "...."),
     ];
 
     /// The question of this number, all of whose fields are nothing; `None` if there is none.

@@ -11,7 +11,7 @@ use crate::net::resp::RespVersion;
 
 impl Connection {
     /// Commands on the connection itself; `None` is answered with silence.
-    pub(super) fn connection(&mut self, command: ConnectionCommand) -> Option<Reply> {
+    pub(super) async fn connection(&mut self, command: ConnectionCommand) -> Option<Reply> {
         Some(match command {
             ConnectionCommand::Hello(hello) => self.hello(hello),
             ConnectionCommand::Auth { user, password } => {
@@ -26,11 +26,15 @@ impl Connection {
             }
             ConnectionCommand::Reset => {
                 self.caller.version = RespVersion::Resp2;
-                self.authenticated = self.caller.port.settings.password.is_none();
+                self.caller.login.reset();
                 self.silence.reset();
                 self.readonly = false;
                 self.transaction = Transaction::default();
-                self.listening.leave_all();
+                self.stop_listening();
+                self.show_user();
+                self.caller.entry.change(|about| {
+                    (about.is_read_only, about.no_evict, about.no_touch) = (false, false, false)
+                });
                 self.use_database(0);
                 self.caller.entry.set_name(b"");
                 Reply::Status("RESET".into())
@@ -38,6 +42,7 @@ impl Connection {
             // On the plain port reads may be answered anywhere in any case.
             ConnectionCommand::ReadOnly(readonly) => {
                 self.readonly = readonly;
+                self.caller.entry.change(|about| about.is_read_only = readonly);
                 Reply::Ok
             }
             ConnectionCommand::Asking => Reply::Ok,
@@ -52,28 +57,12 @@ impl Connection {
             | ConnectionCommand::Listen(..)
             | ConnectionCommand::Leave(..) => unreachable!("they are answered in another way"),
             ConnectionCommand::Select(number) => self.select(number),
-            ConnectionCommand::Client(command) => return self.client(command),
-        })
-    }
-
-    fn authenticate(&mut self, user: Option<&[u8]>, password: &[u8]) -> Result<(), ReplyError> {
-        let fits = match &self.caller.port.settings.password {
-            Some(wanted) => same(wanted.as_bytes(), password),
-            // Any will do, but who gives nothing else expects that it is needed.
-            None if user.is_some() => true,
-            None => {
-                return Err(ReplyError::err(
-                    "AUTH <password> called without any password configured for the default user. \
-                     Are you sure your configuration is correct?",
-                ));
+            ConnectionCommand::Client(command) => return self.client(command).await,
+            ConnectionCommand::Monitor => {
+                self.set_monitor(true);
+                Reply::Ok
             }
-        };
-        if fits && user.is_none_or(|user| user == b"default") {
-            self.authenticated = true;
-            Ok(())
-        } else {
-            Err(ReplyError::new("WRONGPASS", "invalid username-password pair or user is disabled."))
-        }
+        })
     }
 
     fn hello(&mut self, hello: Hello) -> Reply {
@@ -82,7 +71,7 @@ impl Connection {
         {
             return error.into();
         }
-        if !self.authenticated {
+        if !self.caller.login.is_in() {
             return ReplyError::new(
                 "NOAUTH",
                 "HELLO must be called with the client already authenticated, otherwise the HELLO \
@@ -113,7 +102,7 @@ impl Connection {
         ])
     }
 
-    fn client(&mut self, command: ClientCommand) -> Option<Reply> {
+    async fn client(&mut self, command: ClientCommand) -> Option<Reply> {
         let registry = &self.caller.port.registry;
         Some(match command {
             ClientCommand::GetName => match self.caller.entry.name() {
@@ -128,22 +117,20 @@ impl Connection {
             ClientCommand::Info => Reply::Verbatim(self.caller.entry.line()),
             ClientCommand::List(filter) => Reply::Verbatim(match filter {
                 ClientFilter::All => registry.list(|_| true),
-                ClientFilter::None => String::new(),
-                ClientFilter::Ids(ids) => registry.list(|id| ids.contains(&id)),
+                ClientFilter::Type(kind) => registry.list(|entry| entry.about().kind() == kind),
+                ClientFilter::Ids(ids) => registry.list(|entry| ids.contains(&entry.id)),
             }),
             ClientCommand::Kill(Kill::Address(address)) => {
-                let filter = KillFilter {
-                    id: None,
-                    address: Some(address),
-                    local_address: None,
-                    user: None,
-                    normal: true,
-                    skip_me: false,
-                };
+                let filter = KillFilter { address: Some(address), ..KillFilter::default() };
                 match registry.kill(self.caller.entry.id, &filter) {
                     0 => ReplyError::err("No such client").into(),
                     _ => Reply::Ok,
                 }
+            }
+            ClientCommand::Kill(Kill::Filter(KillFilter { user: Some(user), .. }))
+                if self.caller.login.user(&user).is_none() =>
+            {
+                ReplyError::err(format!("No such user '{}'", String::from_utf8_lossy(&user))).into()
             }
             ClientCommand::Kill(Kill::Filter(filter)) => {
                 let killed = registry.kill(self.caller.entry.id, &filter);
@@ -160,17 +147,36 @@ impl Connection {
                 self.caller.entry.set_library_version(&version);
                 Reply::Ok
             }
-            ClientCommand::NoEvict(_) | ClientCommand::NoTouch(_) => Reply::Ok,
+            ClientCommand::NoEvict(on) => {
+                self.caller.entry.change(|about| about.no_evict = on);
+                Reply::Ok
+            }
+            ClientCommand::NoTouch(on) => {
+                self.caller.entry.change(|about| about.no_touch = on);
+                Reply::Ok
+            }
+            ClientCommand::Pause { millis, all } => {
+                registry.pause.begin(self.shared.mono(), millis, all);
+                Reply::Ok
+            }
+            ClientCommand::Unpause => {
+                registry.pause.end();
+                Reply::Ok
+            }
+            ClientCommand::Tracking(Some(options)) => Box::pin(self.start_tracking(options))
+                .await
+                .map_or_else(Reply::from, |()| Reply::Ok),
+            ClientCommand::Tracking(None) => {
+                self.stop_tracking();
+                Reply::Ok
+            }
+            ClientCommand::Caching(yes) => self.caching(yes),
+            ClientCommand::GetRedirect => Reply::Integer(self.caller.entry.about().redirect()),
+            ClientCommand::TrackingInfo => self.tracking_info(),
             ClientCommand::Reply(mode) => {
                 self.silence.set(mode);
                 return (mode == ReplyMode::On).then_some(Reply::Ok);
             }
         })
     }
-}
-
-/// Compares without telling by its time how much was right.
-fn same(wanted: &[u8], given: &[u8]) -> bool {
-    let differs = wanted.iter().zip(given).fold(0, |differs, (a, b)| differs | (a ^ b));
-    wanted.len() == given.len() && differs == 0
 }

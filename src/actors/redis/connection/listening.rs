@@ -1,13 +1,15 @@
 //! A connection that listens to channels: what it listens to, and what it is brought between its commands.
 
 use super::Connection;
-use crate::actors::hub::{Ear, Heard};
+use crate::actors::hub::Heard;
 use crate::actors::redis::output::Output;
+use crate::actors::redis::registry::Entry;
 use crate::actors::router::Mode;
 use crate::actors::shared::Shared;
+use crate::kv::acl::Rights;
 use crate::kv::parse::Resolved;
 use crate::kv::spec::Name;
-use crate::kv::{Reply, ReplyError, Topic};
+use crate::kv::{News, Reply, ReplyError, Topic};
 use crate::net::resp::RespVersion;
 use crate::shard::bucket_of;
 use bytes::Bytes;
@@ -19,14 +21,18 @@ use tokio::io::{AsyncRead, AsyncWrite};
 /// See the module's first lines.
 pub(super) struct Listening {
     shared: Arc<Shared>,
-    ear: Arc<Ear>,
+    entry: Arc<Entry>,
     topics: BTreeSet<(Topic, Bytes)>,
 }
 
 impl Listening {
-    pub(super) fn new(shared: Arc<Shared>) -> Self {
-        let ear = shared.hub.ear();
-        Self { shared, ear, topics: BTreeSet::new() }
+    pub(super) fn new(shared: Arc<Shared>, entry: Arc<Entry>) -> Self {
+        Self { shared, entry, topics: BTreeSet::new() }
+    }
+
+    /// Whether these rights allow all that it listens to.
+    pub(super) fn is_within(&self, rights: &Rights) -> bool {
+        self.topics.iter().all(|(topic, name)| rights.may_listen(*topic, name))
     }
 
     /// Whether it listens to anything.
@@ -36,26 +42,29 @@ impl Listening {
 
     /// Resolves when there may be a message.
     pub(super) async fn stirred(&self) {
-        self.ear.stirred().await;
+        self.entry.ear.stirred().await;
     }
 
     fn listen(&mut self, topic: Topic, name: &Bytes) {
         if self.topics.insert((topic, name.clone())) {
-            self.shared.hub.listen(&self.ear, topic, name);
+            self.shared.hub.listen(&self.entry.ear, topic, name);
+            self.entry.change(|about| about.topics[topic as usize] += 1);
         }
     }
 
     fn leave(&mut self, topic: Topic, name: &Bytes) {
         if self.topics.remove(&(topic, name.clone())) {
-            self.shared.hub.leave(&self.ear, topic, name);
+            self.shared.hub.leave(&self.entry.ear, topic, name);
+            self.entry.change(|about| about.topics[topic as usize] -= 1);
         }
     }
 
-    pub(super) fn leave_all(&mut self) {
+    fn leave_all(&mut self) {
         for (topic, name) in std::mem::take(&mut self.topics) {
-            self.shared.hub.leave(&self.ear, topic, &name);
+            self.shared.hub.leave(&self.entry.ear, topic, &name);
         }
-        while let Ok(Some(_)) = self.ear.next() {}
+        self.entry.change(|about| about.topics = [0; 3]);
+        while let Ok(Some(_)) = self.entry.ear.next() {}
     }
 
     /// What a client is told of the number of its topics: channels of SSUBSCRIBE count apart.
@@ -66,13 +75,22 @@ impl Listening {
     }
 }
 
-impl Drop for Listening {
-    fn drop(&mut self) {
-        self.leave_all();
-    }
-}
-
 impl Connection {
+    /// From now on it gets only replies.
+    pub(super) fn stop_listening(&mut self) {
+        self.stop_tracking();
+        self.set_monitor(false);
+        self.listening.leave_all();
+    }
+
+    pub(super) fn set_monitor(&mut self, is_on: bool) {
+        if std::mem::replace(&mut self.is_monitor, is_on) != is_on {
+            let entry = &self.caller.entry;
+            self.caller.port.registry.monitors.set(entry.id, is_on.then(|| entry.ear.clone()));
+            entry.change(|about| about.is_monitor = is_on);
+        }
+    }
+
     /// Refuses what a client that listens may not ask for: in RESP2 it could not tell a reply from a message.
     pub(super) fn may_ask(&self, found: Resolved) -> Result<(), ReplyError> {
         use Name::{
@@ -174,7 +192,7 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> io::Result<()> {
         loop {
-            let next = self.listening.ear.next();
+            let next = self.caller.entry.ear.next();
             let Ok(next) = next else {
                 tracing::info!(
                     client = %self.caller.entry.address,
@@ -182,22 +200,54 @@ impl Connection {
                 );
                 return Err(io::ErrorKind::ConnectionAborted.into());
             };
-            let Some(Heard { topic, name, news }) = next else { return Ok(()) };
-            let (channel, payload) =
-                (Reply::Bulk(news.channel.clone()), Reply::Bulk(news.payload.clone()));
-            let version = self.caller.version;
-            match topic {
-                Topic::Channel => {
-                    output.push(&[Reply::text("message"), channel, payload], version).await?
+            match next {
+                None => return Ok(()),
+                Some(Heard::Command(line)) => {
+                    output.reply(Reply::Status(line.to_string()), self.caller.version).await?
                 }
-                Topic::Sharded => {
-                    output.push(&[Reply::text("smessage"), channel, payload], version).await?
-                }
-                Topic::Pattern => {
-                    let items = [Reply::text("pmessage"), Reply::Bulk(name), channel, payload];
-                    output.push(&items, version).await?;
+                Some(heard) => {
+                    if let Some(items) = self.message(heard) {
+                        output.push(&items, self.caller.version).await?;
+                    }
                 }
             }
         }
+    }
+
+    /// `None` if the client may not know of it, or could not tell it from a reply.
+    fn message(&self, heard: Heard) -> Option<Vec<Reply>> {
+        let is_resp3 = self.caller.version == RespVersion::Resp3;
+        let list = |keys: Option<Vec<_>>| {
+            keys.map_or(Reply::Nil, |keys| {
+                Reply::Array(keys.into_iter().map(Reply::Bulk).collect())
+            })
+        };
+        let may_hear = |news: &News| {
+            self.caller
+                .login
+                .limits()
+                .is_none_or(|rights| rights.may_hear(&news.channel, &news.payload))
+        };
+        Some(match heard {
+            Heard::News { topic, name, news } if may_hear(&news) => {
+                let [channel, payload] =
+                    [news.channel.clone(), news.payload.clone()].map(Reply::Bulk);
+                match topic {
+                    Topic::Channel => vec![Reply::text("message"), channel, payload],
+                    Topic::Sharded => vec![Reply::text("smessage"), channel, payload],
+                    Topic::Pattern => {
+                        vec![Reply::text("pmessage"), Reply::Bulk(name), channel, payload]
+                    }
+                }
+            }
+            Heard::Invalid { keys, .. } if is_resp3 => vec![Reply::text("invalidate"), list(keys)],
+            Heard::Invalid { keys, is_redirected: true } if self.listening.is_on() => {
+                vec![Reply::text("message"), Reply::text("__redis__:invalidate"), list(keys)]
+            }
+            Heard::RedirectBroken(id) if is_resp3 => {
+                vec![Reply::text("tracking-redir-broken"), Reply::Integer(id.cast_signed())]
+            }
+            _ => return None,
+        })
     }
 }

@@ -28,6 +28,18 @@ impl Connection {
         batch: &mut Batch,
         output: &mut Output<'_, S>,
     ) -> std::io::Result<()> {
+        let queued = self.transaction.queued();
+        if let Err(error) = queued.iter().try_for_each(|(found, words)| self.permit(*found, words))
+        {
+            self.transaction.discard();
+            let text = format!(
+                "ACLs rules changed since MULTI, and the transaction is discarded: {}",
+                error.text
+            );
+            batch.turn.ready(ReplyError::new(error.code, text).into());
+            return Ok(());
+        }
+        queued.iter().for_each(|(found, _)| self.audit(*found));
         let database = self.transaction.database().unwrap_or(self.caller.database);
         match self.transaction.exec() {
             Err(reply) => {
@@ -59,9 +71,13 @@ impl Connection {
                 let shared = self.caller.router.shared();
                 Reply::Integer(Round::begin(&shared, Question::Publish(news)).count().await)
             }
-            Later::Server(command) => server::run(&self.caller, command).await,
+            Later::Server(command) => {
+                let reply = Box::pin(server::run(&self.caller, command)).await;
+                self.follow_policy();
+                reply
+            }
             Later::Client(command) => {
-                self.connection(ConnectionCommand::Client(command)).unwrap_or(Reply::Nil)
+                self.connection(ConnectionCommand::Client(command)).await.unwrap_or(Reply::Nil)
             }
         }
     }

@@ -6,6 +6,7 @@
 use super::{Batch, Connection, Inlet};
 use crate::actors::redis::output::Output;
 use crate::actors::redis::registry::Unblocked;
+use crate::kv::parse::resolve;
 use crate::kv::{Command, Reply, ReplyError, Words};
 use crate::net::message::Outcome;
 use bytes::Bytes;
@@ -25,6 +26,7 @@ impl Connection {
         &mut self,
         batch: &mut Batch,
         mut words: Words,
+        asked: &[Bytes],
         inlet: &mut Inlet,
         output: &mut Output<'_, S>,
     ) -> io::Result<Reply> {
@@ -48,7 +50,8 @@ impl Connection {
             // Those before it are not kept waiting.
             output.write().await?;
             let entry = self.caller.entry.clone();
-            let _blocked = entry.blocked(&self.caller.port.registry, &words);
+            let port = self.caller.port.clone();
+            let _blocked = entry.blocked(&port.registry, &words);
             let command = Command::Words(words.clone());
             let mode = self.caller.mode();
             let mut rest = std::pin::pin!(self.caller.router.wait_for(command, since, left, mode));
@@ -60,6 +63,14 @@ impl Connection {
                         if read? == 0 {
                             return Err(io::ErrorKind::ConnectionAborted.into());
                         }
+                    }
+                    () = entry.ear.stirred() => {
+                        self.follow_policy();
+                        if self.closing {
+                            return Err(io::ErrorKind::ConnectionAborted.into());
+                        }
+                        self.bring_news(output).await?;
+                        output.write().await?;
                     }
                     () = entry.killed() => return Err(io::ErrorKind::ConnectionAborted.into()),
                     how = entry.unblocked() => return Ok(match how {
@@ -74,6 +85,12 @@ impl Connection {
                     }
                 }
             };
+            self.follow_policy();
+            match resolve(asked).and_then(|found| self.permit(found, asked).map(|()| found)) {
+                // What ends the wait has also ended the tracking of its keys.
+                Ok(found) => self.track(found, asked),
+                Err(error) => return Ok(error.into()),
+            }
             may_find = match settled.outcome {
                 // It was kept for as long as may be, and goes on waiting without an entry in the log.
                 Outcome::Done(replies) => replies != [Reply::Nil],

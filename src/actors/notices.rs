@@ -1,0 +1,99 @@
+//! What happens to keys, on its way from the apply threads to the clients of all nodes; and what else the Redis
+//! ports of other nodes tell this one.
+
+use crate::actors::board::Board;
+use crate::actors::peers::frames_of;
+use crate::actors::shared::Shared;
+use crate::ids::{GroupId, Index, NodeId};
+use crate::kv::{EventClasses, Interest, News, Notices, Question};
+use crate::net::message::{PeerMessage, PortMessage, Tally};
+use crate::shard::Table;
+use bytes::Bytes;
+use std::sync::atomic::Ordering::Relaxed;
+
+/// What the state machines are to note.
+pub(super) fn interest(shared: &Shared) -> Interest {
+    Interest {
+        events: EventClasses::from_bits(shared.policies.events.load(Relaxed)),
+        changes: shared.trackers.is_any() || shared.feeds.is_any(),
+    }
+}
+
+/// Passes on what a state machine has noted.
+pub(super) fn spread(shared: &Shared, group: GroupId, index: Index, notices: Notices) {
+    let counts = [notices.hits, notices.misses, notices.expired, notices.expired_fields];
+    for (sum, count) in shared.key_counts.iter().zip(counts).filter(|(_, count)| *count > 0) {
+        sum.fetch_add(count, Relaxed);
+    }
+    if !notices.events.is_empty() {
+        let classes = interest(shared).events;
+        publish(shared, notices.events.iter().flat_map(|event| classes.news(event)).collect());
+    }
+    if notices.all_changed || !notices.changed.is_empty() {
+        let keys = (!notices.all_changed).then_some(notices.changed);
+        invalidate(shared, group, index, keys.as_deref());
+        let message = PeerMessage::Ports(0, PortMessage::Changed { group, index, keys });
+        for node in shared.feeds.of(group, shared.mono()) {
+            if shared.peers.control(node, &message).is_err() {
+                shared.feeds.end(node);
+            }
+        }
+    }
+}
+
+fn publish(shared: &Shared, news: Vec<News>) {
+    for news in frames_of(news, |one| one.channel.len() + one.payload.len() + 16) {
+        let message = PeerMessage::Ports(0, PortMessage::Events(news.clone()));
+        for peer in shared.peers.connected() {
+            // Without room they are lost, as any message may be.
+            let _ = shared.peers.control(peer, &message);
+        }
+        publish_here(shared, news);
+    }
+}
+
+fn publish_here(shared: &Shared, news: Vec<News>) {
+    for one in news {
+        shared.hub.answer(&Question::Publish(one));
+    }
+}
+
+fn invalidate(shared: &Shared, group: GroupId, index: Index, keys: Option<&[Bytes]>) {
+    match keys {
+        Some(keys) => shared.trackers.changed(group, index, keys),
+        None => shared.trackers.all_changed(),
+    }
+}
+
+/// Whether a replica here applies what its group commits.
+pub(super) fn keeps_up(shared: &Shared, board: &Board) -> bool {
+    let is_led = board.leads() || board.leader().is_some_and(|node| !shared.health().is_lost(node));
+    is_led && board.fresh.load(Relaxed) && !board.failed.load(Relaxed)
+}
+
+/// A peer's ports have said something.
+pub(super) fn hear(shared: &Shared, from: NodeId, number: u64, message: PortMessage) {
+    let numbers = match message {
+        PortMessage::Events(news) => return publish_here(shared, news),
+        PortMessage::Changed { group, index, keys } => {
+            return invalidate(shared, group, index, keys.as_deref());
+        }
+        PortMessage::Settings(table) => {
+            match Table::decode(&table) {
+                Ok(table) => shared.policies.adopt(&table),
+                Err(error) => tracing::warn!(%from, "settings cannot be read: {error}"),
+            }
+            Vec::new()
+        }
+        PortMessage::Follow(mut groups) => {
+            groups.retain(|group| {
+                shared.replica(*group).is_some_and(|it| keeps_up(shared, &it.board))
+            });
+            let served: Vec<_> = groups.iter().map(|group| u64::from(group.0)).collect();
+            // The asker never uses the number of a question again.
+            [vec![shared.feeds.renew(from, groups, shared.mono(), number)], served].concat()
+        }
+    };
+    // Without room the asker goes on without it.
+    let _ = shared.peers.control(from, &PeerMessage::Tell(number, Tally::Numbers(numbers)));
+}

@@ -1,0 +1,73 @@
+//! What the Redis ports of a node do by the clock.
+
+use super::context::PortContext;
+use super::login::Login;
+use super::registry::Registry;
+use super::{audit, sentinel, tallies};
+use crate::actors::policy::Policy;
+use crate::actors::shared::Shared;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio::time::sleep;
+
+/// Between two looks at the users and the other nodes.
+const STEP: Duration = Duration::from_millis(100);
+/// Between two questions for the changes of keys.
+const FOLLOW: Duration = Duration::from_millis(500);
+/// How long a connection may stay without the password, where there is one.
+const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(60);
+/// Tracked keys may take this part of the node's memory.
+const TRACKING_SHARE: u64 = 32;
+
+/// Runs for as long as the node does.
+pub(super) async fn run(port: Arc<PortContext>, shared: Arc<Shared>) {
+    tokio::join!(
+        each_step(&port.registry, &shared),
+        each_second(&port, &shared),
+        follow(&port.registry, &shared)
+    );
+}
+
+async fn each_step(registry: &Registry, shared: &Shared) {
+    let (mut fit, mut seen) = (BTreeSet::new(), 0);
+    loop {
+        sleep(STEP).await;
+        sentinel::announce(shared, &mut fit);
+        let revision = shared.policies.revision();
+        if std::mem::replace(&mut seen, revision) != revision {
+            // Silent connections, too, find out whether they may stay.
+            registry.entries().iter().for_each(|entry| entry.ear.stir());
+            trim_tracked(shared, &shared.policies.current());
+        }
+    }
+}
+
+async fn each_second(port: &PortContext, shared: &Shared) {
+    loop {
+        let began = Instant::now();
+        sleep(Duration::from_secs(1)).await;
+        tallies::sample(began.elapsed());
+        audit::next_second();
+        let newcomer = Login::new(shared.policies.current(), port.settings.password.clone());
+        if !newcomer.is_in() {
+            port.registry.end_strangers(AUTHENTICATION_TIMEOUT);
+        }
+    }
+}
+
+async fn follow(registry: &Registry, shared: &Arc<Shared>) {
+    loop {
+        sleep(FOLLOW).await;
+        if shared.trackers.is_any() {
+            registry.following.renew(shared).await;
+        }
+    }
+}
+
+/// Holds the tracked keys within their limits.
+pub(super) fn trim_tracked(shared: &Shared, policy: &Policy) {
+    let keys_max = Some(policy.tuning.tracked_keys_max).filter(|most| *most > 0);
+    let bytes_max = usize::try_from(shared.budgets.memory / TRACKING_SHARE);
+    shared.trackers.trim(keys_max.unwrap_or(usize::MAX), bytes_max.unwrap_or(usize::MAX));
+}

@@ -1,0 +1,94 @@
+//! What each command goes through before it is carried out.
+
+use super::{Batch, Connection};
+use crate::actors::redis::output::Output;
+use crate::actors::redis::{audit, redacted};
+use crate::kv::ReplyError;
+use crate::kv::parse::Resolved;
+use crate::kv::spec::{Name, flag};
+use bytes::Bytes;
+use std::io;
+use std::time::{Duration, Instant};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+/// Between two looks whether a pause is over.
+const LOOK: Duration = Duration::from_millis(10);
+
+impl Connection {
+    /// Waits until a command may go on, or says why it may not.
+    pub(super) async fn admit<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        found: Resolved,
+        words: &[Bytes],
+        batch: &mut Batch,
+        output: &mut Output<'_, S>,
+    ) -> io::Result<Result<(), ReplyError>> {
+        if self.caller.port.registry.pause.may_hold() && self.is_paused(found) {
+            Box::pin(self.sit_out(found, batch, output)).await?;
+        }
+        self.wait_for_databases(found.command.name).await;
+        self.follow_policy();
+        let login = &self.caller.login;
+        if (login.is_on_probation() || !login.is_in() && found.spec().is(flag::NO_AUTH))
+            && let Err(error) = Box::pin(self.wait_for_users(found, batch.start)).await
+        {
+            return Ok(Err(error));
+        }
+        Ok(self
+            .permit(found, words)
+            .and_then(|()| self.may_ask(found))
+            .map(|()| self.show(found, words)))
+    }
+
+    fn is_paused(&self, found: Resolved) -> bool {
+        let is_write = match found.command.id {
+            Name::Exec => self.transaction.queued().iter().any(|(queued, _)| may_write(*queued)),
+            _ => may_write(found),
+        };
+        // Unlike in Redis a pause of all commands can be ended, also by who has to log in first.
+        let is_spared = found.spec().name == "unpause" || found.spec().is(flag::NO_AUTH);
+        !is_spared && self.caller.port.registry.pause.holds(is_write, self.shared.mono())
+    }
+
+    async fn sit_out<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        found: Resolved,
+        batch: &mut Batch,
+        output: &mut Output<'_, S>,
+    ) -> io::Result<()> {
+        self.flush(batch, output).await?;
+        output.write().await?;
+        while self.is_paused(found) {
+            if tokio::time::timeout(LOOK, self.caller.entry.killed()).await.is_ok() {
+                return Err(io::ErrorKind::ConnectionAborted.into());
+            }
+        }
+        batch.start = Instant::now();
+        Ok(())
+    }
+
+    /// To monitors; as in Redis, not what administrators do.
+    fn show(&self, found: Resolved, words: &[Bytes]) {
+        let monitors = &self.caller.port.registry.monitors;
+        if monitors.is_any() && !found.spec().is(flag::ADMIN) {
+            let database = self.transaction.database().unwrap_or(self.caller.database);
+            monitors.show(database, self.caller.entry.address, redacted::words(found, words));
+        }
+    }
+
+    /// A command is about to be carried out.
+    pub(super) fn audit(&self, found: Resolved) {
+        if matches!(
+            found.command.id,
+            Name::FlushAll | Name::FlushDb | Name::Shutdown | Name::Monitor
+        ) {
+            audit::record(&self.caller, &found.command.name.to_ascii_uppercase());
+        }
+    }
+}
+
+fn may_write(found: Resolved) -> bool {
+    let spec = found.spec();
+    let is_script = spec.is(flag::NO_MANDATORY_KEYS) && !spec.is(flag::READONLY);
+    spec.is(flag::WRITE) || is_script || matches!(spec.id, Name::Publish | Name::SPublish)
+}

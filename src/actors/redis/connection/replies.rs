@@ -1,0 +1,149 @@
+//! The end of a turn: its replies go to the client, and its commands are counted.
+
+use super::{Batch, Connection, Pending};
+use crate::actors::redis::denials::Context;
+use crate::actors::redis::output::Output;
+use crate::actors::redis::slowlog::{self, Slow};
+use crate::actors::redis::tallies::{self, End};
+use crate::actors::redis::turn::{Turn, value_bytes};
+use crate::kv::acl::Denial;
+use crate::kv::parse::{Parsed, Resolved, parse, resolve};
+use crate::kv::spec::{Name, flag};
+use crate::kv::{Reply, ReplyError};
+use bytes::Bytes;
+use std::time::{Duration, Instant};
+use tokio::io::{AsyncRead, AsyncWrite};
+
+impl Connection {
+    /// Sends off what the turn has gathered, brings the client the replies, and begins another turn.
+    pub(super) async fn flush<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        batch: &mut Batch,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Result<()> {
+        if batch.pending.is_empty() {
+            return Ok(());
+        }
+        let turn = std::mem::replace(&mut batch.turn, Turn::new(&self.value_size));
+        let asked = turn.asks_for_values();
+        let mut replies = self.finish(turn).await;
+        for round in batch.rounds.drain(..) {
+            replies.push(Reply::Integer(round.count().await));
+        }
+        let began = std::mem::replace(&mut batch.start, Instant::now());
+        let took = batch.start - began;
+        self.note_slow(&batch.pending, took);
+        let mut largest = 0;
+        let mut long = std::mem::take(&mut batch.long).into_iter().peekable();
+        let too_large = Reply::from(ReplyError::reply_too_large());
+        // What comes after a write of this turn must not be seen by a read before it.
+        let may_repeat =
+            replies.contains(&too_large) && batch.pending.iter().all(Pending::only_reads);
+        for (place, (mut reply, pending)) in
+            replies.into_iter().zip(batch.pending.drain(..)).enumerate()
+        {
+            let words = long.next_if(|(at, _)| *at == place).map(|(_, words)| words);
+            let words = words.filter(|_| reply == too_large);
+            let is_repeated = may_repeat && words.is_none() && reply == too_large;
+            if is_repeated && pending.is(Name::MGet) && pending.is_shown {
+                let keys = &pending.request.arguments[1..];
+                Box::pin(self.tell_values(keys, pending.version, output)).await?;
+                self.count(&pending, took, End::Done);
+                continue;
+            } else if is_repeated {
+                reply = Box::pin(self.repeat(&pending.request.arguments, output)).await?;
+            }
+            let end = match reply {
+                _ if pending.is_rejected => End::Rejected,
+                Reply::Error(_) if words.is_none() => End::Failed,
+                _ => End::Done,
+            };
+            self.count(&pending, took, end);
+            if let Some(words) = words {
+                if pending.is_shown {
+                    self.tell_at_length(&words, pending.version, output).await?;
+                }
+                continue;
+            }
+            self.count_errors(&pending, &reply);
+            largest = largest.max(value_bytes(&reply, pending.is(Name::MGet)));
+            if pending.is_shown {
+                output.reply(reply, pending.version).await?;
+            }
+        }
+        if asked {
+            self.value_size.seen(largest);
+            self.caller.port.registry.sizes.seen(largest);
+        }
+        if self.answers.is_holding() {
+            output.write().await?;
+            self.answers.answered();
+        }
+        batch.turn = Turn::new(&self.value_size);
+        Ok(())
+    }
+
+    /// Asks anew, and alone, for what did not fit one answer with others.
+    pub(super) async fn repeat<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        arguments: &[Bytes],
+        output: &mut Output<'_, S>,
+    ) -> std::io::Result<Reply> {
+        let parsed = resolve(arguments).and_then(|found| self.place(parse(found, arguments)?));
+        match parsed {
+            Ok(Parsed::Data(command)) => self.alone(Instant::now(), command, output).await,
+            _ => Ok(ReplyError::reply_too_large().into()),
+        }
+    }
+
+    fn count(&self, pending: &Pending, took: Duration, end: End) {
+        tallies::count(pending.found, took, end, self.caller.login.policy.tuning.tracks_latency);
+    }
+
+    fn count_errors(&self, pending: &Pending, reply: &Reply) {
+        let replies = match reply {
+            Reply::Array(replies) if pending.is(Name::Exec) => replies,
+            reply => std::slice::from_ref(reply),
+        };
+        for reply in replies {
+            let Reply::Error(error) = reply else { continue };
+            tallies::refused(&error.code);
+            if let Some(denial) = self.caller.login.limits().and_then(|_| Denial::of_script(error))
+            {
+                self.log_denial(&denial, Context::Lua);
+            }
+            if let Some(found) = pending.found.filter(|_| !pending.is_rejected) {
+                self.track_failure(found, &pending.request.arguments);
+            }
+        }
+    }
+
+    /// For SLOWLOG and LATENCY. Commands that went together share their time, or all of a long pipeline were slow.
+    fn note_slow(&self, turn: &[Pending], took: Duration) {
+        let (tuning, registry) = (&self.caller.login.policy.tuning, &self.caller.port.registry);
+        let micros = took.as_micros() as u64 / turn.len() as u64;
+        let is_slow = u64::try_from(tuning.slow_micros).is_ok_and(|least| micros >= least);
+        let is_spike = (1..=micros / 1_000).contains(&tuning.spike_millis);
+        if !is_slow && !is_spike {
+            return;
+        }
+        let (at, client) = (self.shared.wall().0 / 1_000, self.caller.entry.address);
+        for pending in turn.iter().filter(|pending| !pending.is_rejected) {
+            let Some(found) = pending.found else { continue };
+            if is_spike {
+                registry.spikes.add(event_of(found), at, micros / 1_000);
+            }
+            if is_slow {
+                let words = slowlog::shortened(found, &pending.request.arguments);
+                let client_name = self.caller.entry.name();
+                registry
+                    .slowlog
+                    .add(Slow { at, micros, words, client, client_name }, tuning.slow_kept);
+            }
+        }
+    }
+}
+
+fn event_of(found: Resolved) -> &'static str {
+    if found.spec().is(flag::FAST) { "fast-command" } else { "command" }
+}

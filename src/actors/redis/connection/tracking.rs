@@ -1,0 +1,205 @@
+//! CLIENT TRACKING of one connection: its mode, and which keys of its commands are noted.
+
+use super::Connection;
+use crate::actors::redis::{chores, settings};
+use crate::actors::trackers::Tracker;
+use crate::kv::parse::{Resolved, TrackingOptions};
+use crate::kv::spec::{Name, flag};
+use crate::kv::{Reply, ReplyError};
+use bytes::Bytes;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+
+/// Prefixes of one connection: each change of a key is held against all.
+const PREFIXES_MAX: usize = 256;
+
+/// See the module's first line.
+pub(super) struct Tracking {
+    options: TrackingOptions,
+    /// CLIENT CACHING was given for the next command or transaction.
+    is_exception: bool,
+}
+
+impl Connection {
+    /// CLIENT TRACKING ON.
+    pub(super) async fn start_tracking(
+        &mut self,
+        mut options: TrackingOptions,
+    ) -> Result<(), ReplyError> {
+        let registry = &self.caller.port.registry;
+        if options.redirect.is_some_and(|id| registry.entry(id).is_none()) {
+            return Err(ReplyError::err("The client ID you want redirect to does not exist"));
+        }
+        let before = self.tracking.as_ref().map(|tracking| &tracking.options);
+        before.map_or(Ok(()), |before| check_switch(before, &options))?;
+        options.prefixes =
+            joined(before.map_or(&[], |before| &before.prefixes), &options.prefixes)?;
+        settings::check_level(&self.caller).await?;
+        if !self.shared.trackers.is_any() {
+            registry.following.renew(&self.shared).await;
+        }
+        self.caller.entry.change(|about| about.tracking = Some(options.clone()));
+        self.tracking = Some(Tracking { options, is_exception: false });
+        self.enrol();
+        Ok(())
+    }
+
+    /// Tells the node's table how this connection tracks, if it does.
+    pub(super) fn enrol(&self) {
+        let Some(Tracking { options, .. }) = &self.tracking else { return };
+        let ear_of = |id| {
+            self.caller.port.registry.entry(id).map_or_else(Weak::new, |it| Arc::downgrade(&it.ear))
+        };
+        let tracker = Tracker {
+            ear: self.caller.entry.ear.clone(),
+            redirect: options.redirect.map(|id| (id, ear_of(id))),
+            prefixes: options.prefixes.clone(),
+            limits: self.caller.login.limits().cloned(),
+            own: BTreeMap::new(),
+        };
+        self.shared.trackers.begin(self.caller.entry.id, tracker);
+    }
+
+    pub(super) fn stop_tracking(&mut self) {
+        if self.tracking.take().is_some() {
+            self.shared.trackers.end(self.caller.entry.id);
+            self.caller.entry.change(|about| about.tracking = None);
+        }
+    }
+
+    /// CLIENT CACHING.
+    pub(super) fn caching(&mut self, yes: bool) -> Reply {
+        let why = match &mut self.tracking {
+            Some(tracking) if tracking.options.caching == Some(yes) => {
+                tracking.is_exception = true;
+                return Reply::Ok;
+            }
+            Some(_) if yes => "YES is only valid when tracking is enabled in OPTIN mode.",
+            Some(_) => "NO is only valid when tracking is enabled in OPTOUT mode.",
+            None => {
+                "can be called only when the client is in tracking mode with OPTIN or OPTOUT mode enabled"
+            }
+        };
+        ReplyError::err(format!("CLIENT CACHING {why}")).into()
+    }
+
+    /// CLIENT TRACKINGINFO.
+    pub(super) fn tracking_info(&self) -> Reply {
+        let about = self.caller.entry.about();
+        let options = about.tracking.clone().unwrap_or_default();
+        let given =
+            options.caching.filter(|_| self.tracking.as_ref().is_some_and(|it| it.is_exception));
+        let flags = [
+            ("on", self.tracking.is_some()),
+            ("off", self.tracking.is_none()),
+            ("bcast", !options.prefixes.is_empty()),
+            ("optin", options.caching == Some(true)),
+            ("optout", options.caching == Some(false)),
+            ("caching-yes", given == Some(true)),
+            ("caching-no", given == Some(false)),
+            ("noloop", options.no_loop),
+            (
+                "broken_redirect",
+                options.redirect.is_some_and(|id| self.caller.port.registry.entry(id).is_none()),
+            ),
+        ];
+        let flags =
+            flags.into_iter().filter(|(_, is_set)| *is_set).map(|(flag, _)| Reply::text(flag));
+        Reply::Map(vec![
+            (Reply::text("flags"), Reply::Set(flags.collect())),
+            (Reply::text("redirect"), Reply::Integer(about.redirect())),
+            (
+                Reply::text("prefixes"),
+                Reply::Array(options.prefixes.into_iter().map(Reply::Bulk).collect()),
+            ),
+        ])
+    }
+
+    /// A command is about to be carried out.
+    pub(super) fn track(&mut self, found: Resolved, words: &[Bytes]) {
+        let Some(Tracking { options, is_exception }) = &mut self.tracking else { return };
+        let (trackers, id) = (&self.shared.trackers, self.caller.entry.id);
+        if options.no_loop && surely_changes(found, words) {
+            trackers.writes(id, found.spec().keys_of(words));
+        }
+        if options.prefixes.is_empty() && options.caching.is_none_or(|yes| yes == *is_exception) {
+            let queued =
+                if found.command.id == Name::Exec { self.transaction.queued() } else { &[] };
+            let all =
+                queued.iter().map(|(found, words)| (*found, &words[..])).chain([(found, words)]);
+            // What a script reads is not known here: all keys that it declares are noted.
+            let reads = all.filter(|(found, _)| {
+                found.spec().flags & (flag::READONLY | flag::NO_MANDATORY_KEYS) != 0
+            });
+            trackers.reads(id, reads.flat_map(|(found, words)| found.spec().keys_of(words)));
+            chores::trim_tracked(&self.shared, &self.caller.login.policy);
+        }
+        *is_exception &= matches!(found.command.id, Name::Client | Name::Multi);
+    }
+
+    /// A command was answered with an error.
+    pub(super) fn track_failure(&self, found: Resolved, words: &[Bytes]) {
+        if self.tracking.as_ref().is_some_and(|it| it.options.no_loop)
+            && surely_changes(found, words)
+        {
+            self.shared
+                .trackers
+                .write_failed(self.caller.entry.id, found.spec().keys_of(words).cloned().collect());
+        }
+    }
+}
+
+/// Whether a command changes each of its keys unless it fails. Only such changes can be kept from who makes them.
+fn surely_changes(found: Resolved, words: &[Bytes]) -> bool {
+    let is_condition = |word: &Bytes| {
+        ["NX", "XX", "EXAT", "PXAT"].iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes()))
+    };
+    match found.command.name {
+        "set" => !words.iter().skip(3).any(is_condition),
+        "setex" | "psetex" | "getset" | "mset" | "incr" | "decr" | "lpush" | "rpush" | "hset" => {
+            true
+        }
+        _ => false,
+    }
+}
+
+fn check_switch(before: &TrackingOptions, after: &TrackingOptions) -> Result<(), ReplyError> {
+    let what = match before.caching.zip(after.caching) {
+        _ if before.prefixes.is_empty() != after.prefixes.is_empty() => "BCAST mode on/off",
+        Some((before, after)) if before != after => "OPTIN/OPTOUT mode",
+        _ => return Ok(()),
+    };
+    Err(ReplyError::err(format!(
+        "You can't switch {what} before disabling tracking for this client, and then re-enabling it with a \
+         different mode."
+    )))
+}
+
+/// Prefixes that it has and new ones, in order.
+fn joined(known: &[Bytes], new: &[Bytes]) -> Result<Vec<Bytes>, ReplyError> {
+    if known.len() + new.len() > PREFIXES_MAX {
+        return Err(ReplyError::err(format!(
+            "a client tracks {PREFIXES_MAX} prefixes at most: use shorter ones"
+        )));
+    }
+    // BCAST without a prefix takes in all others.
+    if new == [Bytes::new()] {
+        return Ok(new.to_vec());
+    }
+    for (place, prefix) in new.iter().enumerate() {
+        for (others, which) in [(known, "an existing"), (&new[place + 1..], "another provided")] {
+            if let Some(other) =
+                others.iter().find(|it| it.starts_with(prefix) || prefix.starts_with(it))
+            {
+                let [prefix, other] = [prefix, other].map(|it| String::from_utf8_lossy(it));
+                return Err(ReplyError::err(format!(
+                    "Prefix '{prefix}' overlaps with {which} prefix '{other}'. Prefixes for a single client must \
+                     not overlap."
+                )));
+            }
+        }
+    }
+    let mut all = [known, new].concat();
+    all.sort();
+    Ok(all)
+}

@@ -1,0 +1,68 @@
+//! Sees to it that this node hears of every change of a key, while clients of it keep copies.
+//!
+//! A replica here that keeps up tells what it applies. For the other groups, the nodes that have such replicas are
+//! asked. Whenever the sources are others than before, something may have been missed, and all copies are out of
+//! date; so they are for as long as a group has no source.
+
+use crate::actors::notices::keeps_up;
+use crate::actors::rounds::Round;
+use crate::actors::shared::Shared;
+use crate::ids::GroupId;
+use crate::net::message::{PortMessage, Tally};
+use std::sync::Arc;
+use tokio::sync::Mutex;
+
+/// See the module's first lines.
+#[derive(Debug, Default)]
+pub(super) struct Following(Mutex<Sources>);
+
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Sources {
+    /// The groups of which no replica here tells.
+    elsewhere: Vec<GroupId>,
+    /// The number of each feed, and then its groups.
+    feeds: Vec<Vec<u64>>,
+}
+
+impl Following {
+    /// Asks anew; before a client begins to track, and again and again afterwards.
+    pub(super) async fn renew(&self, shared: &Arc<Shared>) {
+        let mut before = self.0.lock().await;
+        let now = Sources::find(shared).await;
+        if now != *before || !now.are_complete() {
+            shared.trackers.all_changed();
+        }
+        *before = now;
+    }
+}
+
+impl Sources {
+    async fn find(shared: &Arc<Shared>) -> Self {
+        let (routing, boards) = (shared.routing(), shared.boards());
+        let groups = routing
+            .iter()
+            .flat_map(|routing| routing.table().data_groups())
+            .map(|(group, _)| group);
+        let elsewhere: Vec<_> = groups
+            .filter(|group| !boards.get(group).is_some_and(|it| keeps_up(shared, it)))
+            .collect();
+        if elsewhere.is_empty() {
+            return Self::default();
+        }
+        let answers =
+            Round::among_ports(shared, PortMessage::Follow(elsewhere.clone())).finish().await;
+        let feeds = answers.into_iter().filter_map(|answer| match answer {
+            Tally::Numbers(feed) if feed.len() > 1 => Some(feed),
+            _ => None,
+        });
+        let mut feeds: Vec<_> = feeds.collect();
+        feeds.sort();
+        Self { elsewhere, feeds }
+    }
+
+    fn are_complete(&self) -> bool {
+        self.elsewhere
+            .iter()
+            .all(|group| self.feeds.iter().any(|feed| feed[1..].contains(&group.0.into())))
+    }
+}

@@ -1,0 +1,79 @@
+//! This node's memory, for INFO and MEMORY. Keys live on disk: memory holds caches and what is under way.
+
+use super::caller::Caller;
+use crate::actors::process;
+use crate::kv::Reply;
+use nix::sys::resource::{UsageWho, getrusage};
+
+/// In bytes.
+pub(super) struct Memory {
+    pub(super) resident: u64,
+    pub(super) peak: u64,
+    /// What the node may take.
+    pub(super) limit: u64,
+    /// Requests that are not whole, and replies that are not taken.
+    pub(super) clients: u64,
+    /// Keys and values of the replicas here.
+    pub(super) dataset: u64,
+    keys: u64,
+}
+
+impl Memory {
+    pub(super) fn of(caller: &Caller) -> Self {
+        let (shared, resident) = (caller.router.shared(), process::resident_bytes());
+        // Linux counts it in KiB.
+        let peak = getrusage(UsageWho::RUSAGE_SELF).map_or(0, |usage| usage.max_rss() * 1024);
+        let stats: Vec<_> = shared.boards().values().map(|board| board.stats()).collect();
+        let buffers = caller.port.registry.entries().into_iter().flat_map(|entry| entry.buffers());
+        Self {
+            resident,
+            peak: resident.max(peak.try_into().unwrap_or(0)),
+            limit: shared.budgets.memory,
+            clients: buffers.sum::<usize>() as u64,
+            dataset: stats.iter().map(|stats| stats.bytes).sum(),
+            keys: stats.iter().map(|stats| stats.keys).sum(),
+        }
+    }
+
+    pub(super) fn percent_of_peak(&self) -> f64 {
+        100.0 * self.resident as f64 / self.peak.max(1) as f64
+    }
+
+    /// MEMORY STATS.
+    pub(super) fn stats(&self) -> Reply {
+        let numbers = [
+            ("peak.allocated", self.peak),
+            ("total.allocated", self.resident),
+            ("clients.normal", self.clients),
+            ("keys.count", self.keys),
+            ("keys.bytes-per-key", self.dataset / self.keys.max(1)),
+            ("dataset.bytes", self.dataset),
+        ];
+        let mut fields = numbers
+            .map(|(name, number)| (Reply::text(name), Reply::Integer(number.cast_signed())))
+            .to_vec();
+        fields.push((Reply::text("peak.percentage"), Reply::Double(self.percent_of_peak())));
+        Reply::Map(fields)
+    }
+
+    /// MEMORY DOCTOR.
+    pub(super) fn report(&self) -> String {
+        let [resident, peak, limit, dataset] =
+            [self.resident, self.peak, self.limit, self.dataset].map(human);
+        format!(
+            "This node takes {resident} of the {limit} that it may (--memory), and took {peak} at most. Its \
+             replicas keep {dataset} of keys and values on disk; nothing is evicted.\n"
+        )
+    }
+}
+
+/// Bytes as Redis writes them for people.
+pub(super) fn human(bytes: u64) -> String {
+    match (bytes | 1).ilog(1024) {
+        0 => format!("{bytes}B"),
+        power => {
+            let unit = char::from(b"BKMGTPE"[power as usize]);
+            format!("{:.2}{unit}", bytes as f64 / 1024_u64.pow(power) as f64)
+        }
+    }
+}

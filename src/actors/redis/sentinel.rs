@@ -1,0 +1,165 @@
+//! What clients ask a Sentinel, so that they find another node when theirs dies.
+//!
+//! Every plain port speaks for the whole cluster, so nodes need not agree on a master: each names itself. Who answers
+//! lives, and a client need not wait until a death is noticed. A node that stops names another one; one that is cut
+//! off from the keys answers with an error, after which clients ask the next.
+
+use super::caller::Caller;
+use super::standing;
+use crate::actors::shared::Shared;
+use crate::ids::{GroupId, NodeId};
+use crate::kv::parse::SentinelCommand;
+use crate::kv::{News, Question, Reply, ReplyError};
+use crate::raft::quorum::majority;
+use crate::shard::{Address, Table, cluster_node_id};
+use std::collections::BTreeSet;
+use std::sync::atomic::Ordering::Relaxed;
+
+pub(super) fn run(caller: &Caller, command: &SentinelCommand) -> Result<Reply, ReplyError> {
+    if caller.port.kind.is_cluster() {
+        return Err(ReplyError::err("SENTINEL is answered on the plain port"));
+    }
+    let shared = caller.router.shared();
+    let cut_off = || ReplyError::new("NOQUORUM", "this node reaches no majority: ask another one");
+    let routing = shared.routing().ok_or_else(cut_off)?;
+    let nodes = Nodes { table: routing.table(), fit: fit(&shared) };
+    let master = nodes.master(&shared).ok_or_else(cut_off);
+    let names = &caller.login.policy.tuning.master_names;
+    let known = |asked: &[u8]| {
+        let unknown = "No such master with that name; see CONFIG GET sentinel-master-names";
+        names.iter().find(|name| name.as_bytes() == asked).ok_or_else(|| ReplyError::err(unknown))
+    };
+    Ok(match command {
+        SentinelCommand::MyId => Reply::text(nodes.id(shared.node)),
+        SentinelCommand::GetMasterAddr(name) if known(name).is_err() => Reply::NilArray,
+        SentinelCommand::GetMasterAddr(_) => {
+            Reply::Array(nodes.address(master?).map(Reply::text).into())
+        }
+        SentinelCommand::Master(name) => nodes.as_master(known(name)?, master?),
+        // redis-py asks the next node after an empty list, and not after an error.
+        SentinelCommand::Masters => {
+            let described = |name: &String| Some(nodes.as_master(name, *master.as_ref().ok()?));
+            Reply::Array(names.iter().filter_map(described).collect())
+        }
+        SentinelCommand::Replicas(name) => {
+            let master = known(name).and(master)?;
+            Reply::Array(nodes.but(master).map(|node| nodes.as_replica(node, master)).collect())
+        }
+        SentinelCommand::Sentinels(name) => {
+            known(name)?;
+            let described = |node| nodes.described(node, nodes.id(node), "sentinel", Vec::new());
+            Reply::Array(nodes.but(shared.node).map(described).collect())
+        }
+        SentinelCommand::CkQuorum(name) => {
+            known(name).and(master)?;
+            let count = nodes.fit.len();
+            Reply::Status(format!(
+                "OK {count} usable Sentinels. Quorum and failover authorization can be reached"
+            ))
+        }
+    })
+}
+
+/// The nodes that live and do not stop, as this one sees them.
+fn fit(shared: &Shared) -> BTreeSet<NodeId> {
+    let health = shared.health();
+    let peers = shared.peers.connected().into_iter().filter(|peer| health.is_well(*peer));
+    peers.chain((!shared.closing.stopping.load(Relaxed)).then_some(shared.node)).collect()
+}
+
+/// Publishes `+switch-master` to this node's clients for each node that was fit at the last look and is no more.
+pub(super) fn announce(shared: &Shared, before: &mut BTreeSet<NodeId>) {
+    let Some(routing) = shared.routing() else { return };
+    let nodes = Nodes { table: routing.table(), fit: fit(shared) };
+    for gone in before.difference(&nodes.fit).filter(|node| nodes.table.nodes.contains_key(node)) {
+        let Some(master) = nodes.master(shared) else { break };
+        let [old, new] = [*gone, master].map(|node| nodes.address(node).join(" "));
+        for name in &shared.policies.current().tuning.master_names {
+            let (channel, payload) =
+                ("+switch-master".into(), format!("{name} {old} {new}").into());
+            shared.hub.answer(&Question::Publish(News { channel, payload, is_sharded: false }));
+        }
+    }
+    *before = nodes.fit;
+}
+
+struct Nodes<'a> {
+    table: &'a Table,
+    fit: BTreeSet<NodeId>,
+}
+
+impl Nodes<'_> {
+    fn master(&self, shared: &Shared) -> Option<NodeId> {
+        let reaches = |group: GroupId| standing::reaches(shared, group);
+        let serves =
+            reaches(GroupId::CONFIG) || self.table.data_groups().all(|(group, _)| reaches(group));
+        self.fit.get(&shared.node).or(self.fit.first()).copied().filter(|_| serves)
+    }
+
+    fn but(&self, one: NodeId) -> impl Iterator<Item = NodeId> {
+        self.table.nodes.keys().copied().filter(move |node| *node != one)
+    }
+
+    fn id(&self, node: NodeId) -> String {
+        cluster_node_id(self.table.cluster, node)
+    }
+
+    /// Host and number of a node's plain port.
+    fn address(&self, node: NodeId) -> [String; 2] {
+        let address = self.table.nodes.get(&node).and_then(|info| Address::parse(&info.redis).ok());
+        address.map(|it| [it.host.to_owned(), it.port.to_string()]).unwrap_or_default()
+    }
+
+    fn as_master(&self, name: &str, node: NodeId) -> Reply {
+        let others = self.but(node).count();
+        let more = vec![
+            ("role-reported", "master".into()),
+            ("config-epoch", self.table.version.0.to_string()),
+            ("num-slaves", others.to_string()),
+            ("num-other-sentinels", others.to_string()),
+            ("quorum", majority(others + 1).to_string()),
+        ];
+        self.described(node, name.into(), "master", more)
+    }
+
+    fn as_replica(&self, node: NodeId, master: NodeId) -> Reply {
+        let [host, port] = self.address(master);
+        let more = vec![
+            ("role-reported", "slave".into()),
+            ("master-link-status", if self.fit.contains(&node) { "ok" } else { "err" }.into()),
+            ("master-host", host),
+            ("master-port", port),
+        ];
+        self.described(node, self.address(node).join(":"), "slave", more)
+    }
+
+    /// The first five fields stand in a Sentinel's order: Predis reads them by place.
+    fn described(
+        &self,
+        node: NodeId,
+        name: String,
+        role: &str,
+        more: Vec<(&str, String)>,
+    ) -> Reply {
+        let [host, port] = self.address(node);
+        let flags = if self.fit.contains(&node) {
+            role.into()
+        } else {
+            format!("s_down,{role},disconnected")
+        };
+        let first = [
+            ("name", name),
+            ("ip", host),
+            ("port", port),
+            ("runid", self.id(node)),
+            ("flags", flags),
+        ];
+        Reply::Map(
+            first
+                .into_iter()
+                .chain(more)
+                .map(|(name, value)| (Reply::text(name), Reply::text(value)))
+                .collect(),
+        )
+    }
+}

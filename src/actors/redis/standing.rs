@@ -1,0 +1,36 @@
+//! How well this node knows the users: it may have been away while they changed.
+
+use crate::actors::shared::Shared;
+use crate::ids::GroupId;
+use crate::raft::quorum::majority;
+
+/// So long after its start a node waits for the word of the config group, milliseconds. Then that of a peer will
+/// do: data groups are served also while the config group has no majority.
+const PATIENCE_MILLIS: u64 = 3_000;
+
+/// Whether it knows enough to let anybody at the keys.
+pub(super) fn knows_users(shared: &Shared) -> bool {
+    let now = shared.mono();
+    let has_company = || {
+        let health = shared.health();
+        health.peers.keys().any(|peer| health.is_well(*peer))
+            || shared.boards().values().any(|board| board.leads())
+    };
+    let has_waited = || now.0 >= PATIENCE_MILLIS && has_company();
+    !shared.policies.is_behind(now) && (shared.policies.is_confirmed() || has_waited())
+}
+
+/// Whether no change can have passed it by.
+pub(super) fn is_up_to_date(shared: &Shared) -> bool {
+    knows_users(shared) && reaches(shared, GroupId::CONFIG)
+}
+
+/// Whether it hears a majority of a group's replicas.
+pub(super) fn reaches(shared: &Shared, group: GroupId) -> bool {
+    let (routing, health) = (shared.routing(), shared.health());
+    routing.as_ref().and_then(|routing| routing.table().groups.get(&group)).is_some_and(|info| {
+        let heard =
+            info.replicas.iter().filter(|node| **node == shared.node || health.is_well(**node));
+        heard.count() >= majority(info.replicas.len())
+    })
+}

@@ -1,0 +1,260 @@
+//! CLIENT TRACKING: which clients of this node keep copies of which keys, and what they are told when those change.
+//!
+//! Must always hold: a key is noted before it is read, and is not forgotten without its readers being told. To tell
+//! too much does no harm. As in Redis, a key is known by its name, whatever its database.
+
+use crate::actors::hub::{Ear, Heard};
+use crate::database::shown;
+use crate::ids::{GroupId, Index};
+use crate::kv::acl::Rights;
+use bytes::Bytes;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+
+/// What a noted key takes besides its name, and each of its readers, bytes.
+const KEY_BYTES: usize = 192;
+const READER_BYTES: usize = 16;
+/// Writes of one client that are not to come back to it, at a time.
+const OWN_WRITES_MAX: usize = 1024;
+
+/// A client that tracks.
+#[derive(Debug)]
+pub(crate) struct Tracker {
+    pub(crate) ear: Arc<Ear>,
+    /// The connection that is told in its place.
+    pub(crate) redirect: Option<(u64, Weak<Ear>)>,
+    /// In broadcast mode, of which keys it is told.
+    pub(crate) prefixes: Vec<Bytes>,
+    pub(crate) limits: Option<Rights>,
+    /// NOLOOP: how many changes of each key it is about to make itself.
+    pub(crate) own: BTreeMap<Bytes, usize>,
+}
+
+impl Tracker {
+    fn tell(&self, keys: Option<Vec<Bytes>>) {
+        let heard = Heard::Invalid { keys, is_redirected: self.redirect.is_some() };
+        match self.redirect.as_ref().map(|(id, ear)| (*id, ear.upgrade())) {
+            None => self.ear.hear(heard),
+            Some((_, Some(ear))) => ear.hear(heard),
+            Some((id, None)) => self.ear.hear(Heard::RedirectBroken(id)),
+        }
+    }
+
+    /// Changes do not say who made them. If another's comes first it passes for the own one, which is then told.
+    fn has_made(&mut self, key: &Bytes) -> bool {
+        let Some(count) = self.own.get_mut(key) else { return false };
+        *count -= 1;
+        if *count == 0 {
+            self.own.remove(key);
+        }
+        true
+    }
+
+    fn broadcast(&mut self, keys: &[Bytes]) {
+        let others: BTreeSet<_> = keys.iter().filter(|key| !self.has_made(key)).collect();
+        let sees = |key| self.limits.as_ref().is_none_or(|rights| rights.sees(key));
+        for prefix in &self.prefixes {
+            let keys = others.iter().filter(|key| key.starts_with(prefix) && sees(key));
+            let keys: Vec<_> = keys.map(|key| Bytes::copy_from_slice(key)).collect();
+            if !keys.is_empty() {
+                self.tell(Some(keys));
+            }
+        }
+    }
+}
+
+/// See the module's first lines.
+#[derive(Debug, Default)]
+pub(crate) struct Trackers {
+    is_any: AtomicBool,
+    table: Mutex<Table>,
+}
+
+#[derive(Debug, Default)]
+struct Table {
+    clients: BTreeMap<u64, Tracker>,
+    /// Those in broadcast mode.
+    broadcasts: BTreeSet<u64>,
+    readers: BTreeMap<Bytes, BTreeSet<u64>>,
+    /// Readers of all keys together.
+    items: usize,
+    key_bytes: usize,
+    /// The last entry that was heard of: several replicas may tell of it.
+    heard: BTreeMap<GroupId, Index>,
+}
+
+impl Table {
+    fn note(&mut self, id: u64, key: &[u8]) {
+        // A copy, or it would keep all of the buffer that it came in.
+        let readers = self.readers.entry(Bytes::copy_from_slice(key)).or_default();
+        if readers.is_empty() {
+            self.key_bytes += KEY_BYTES + key.len();
+        }
+        self.items += usize::from(readers.insert(id));
+    }
+
+    /// Tells the readers of a key, but for those who are spared: they go on tracking it.
+    fn invalidate(&mut self, key: &Bytes, is_spared: impl Fn(&mut Tracker, &Bytes) -> bool) {
+        let Some((key, readers)) = self.readers.remove_entry(key) else { return };
+        self.items -= readers.len();
+        self.key_bytes -= KEY_BYTES + key.len();
+        for id in readers {
+            let Some(client) = self.clients.get_mut(&id).filter(|it| it.prefixes.is_empty()) else {
+                continue;
+            };
+            if is_spared(client, &key) {
+                self.note(id, &key);
+            } else {
+                client.own.remove(&key);
+                client.tell(Some(vec![key.clone()]));
+            }
+        }
+    }
+
+    fn invalidate_all(&mut self) {
+        (self.readers, self.items, self.key_bytes) = (BTreeMap::new(), 0, 0);
+        self.heard.clear();
+        for client in self.clients.values_mut() {
+            client.own.clear();
+            client.tell(None);
+        }
+    }
+}
+
+impl Trackers {
+    fn table(&self) -> MutexGuard<'_, Table> {
+        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Whether anybody tracks.
+    pub(crate) fn is_any(&self) -> bool {
+        self.is_any.load(SeqCst)
+    }
+
+    /// The connection of this number tracks so from now on.
+    pub(crate) fn begin(&self, id: u64, tracker: Tracker) {
+        let mut table = self.table();
+        if !tracker.prefixes.is_empty() {
+            table.broadcasts.insert(id);
+        }
+        table.clients.insert(id, tracker);
+        self.is_any.store(true, SeqCst);
+    }
+
+    /// It tracks no more. Its keys go when they change, or with the last client.
+    pub(crate) fn end(&self, id: u64) {
+        let mut table = self.table();
+        table.clients.remove(&id);
+        table.broadcasts.remove(&id);
+        if table.clients.is_empty() {
+            *table = Table::default();
+            self.is_any.store(false, SeqCst);
+        }
+    }
+
+    /// It is about to read these keys.
+    pub(crate) fn reads<'a>(&self, id: u64, keys: impl Iterator<Item = &'a Bytes>) {
+        let mut table = self.table();
+        keys.for_each(|key| table.note(id, key));
+    }
+
+    /// It is about to change each of these keys once, and does not want to hear of that.
+    pub(crate) fn writes<'a>(&self, id: u64, keys: impl Iterator<Item = &'a Bytes>) {
+        let Table { clients, readers, .. } = &mut *self.table();
+        let Some(client) = clients.get_mut(&id) else { return };
+        for key in keys.collect::<BTreeSet<_>>() {
+            let would_hear = !client.prefixes.is_empty()
+                || readers.get(key).is_some_and(|ids| ids.contains(&id));
+            if would_hear && client.own.len() < OWN_WRITES_MAX {
+                *client.own.entry(Bytes::copy_from_slice(key)).or_default() += 1;
+            }
+        }
+    }
+
+    /// Such a write has failed, so the change that it was spared, or would be, is another's.
+    pub(crate) fn write_failed(&self, id: u64, keys: Vec<Bytes>) {
+        if let Some(client) = self.table().clients.get_mut(&id) {
+            client.own.clear();
+            client.tell(Some(keys));
+        }
+    }
+
+    /// An entry has changed these stored keys.
+    pub(crate) fn changed(&self, group: GroupId, index: Index, keys: &[Bytes]) {
+        let table = &mut *self.table();
+        if table.clients.is_empty() || table.heard.get(&group).is_some_and(|last| *last >= index) {
+            return;
+        }
+        table.heard.insert(group, index);
+        let keys: Vec<_> = keys.iter().map(shown).collect();
+        keys.iter().for_each(|key| table.invalidate(key, Tracker::has_made));
+        for id in &table.broadcasts {
+            if let Some(client) = table.clients.get_mut(id) {
+                client.broadcast(&keys);
+            }
+        }
+    }
+
+    /// Any key may have changed.
+    pub(crate) fn all_changed(&self) {
+        self.table().invalidate_all();
+    }
+
+    /// Forgets keys until there are no more than so many, of so many bytes.
+    pub(crate) fn trim(&self, keys_max: usize, bytes_max: usize) {
+        let mut table = self.table();
+        while (table.readers.len() > keys_max
+            || table.key_bytes + table.items * READER_BYTES > bytes_max)
+            && let Some(key) = table.readers.keys().next().cloned()
+        {
+            table.invalidate(&key, |_, _| false);
+        }
+    }
+
+    /// Clients, keys, readers of keys, and prefixes.
+    pub(crate) fn counts(&self) -> [usize; 4] {
+        let table = self.table();
+        let prefixes: BTreeSet<_> = table.clients.values().flat_map(|it| &it.prefixes).collect();
+        [table.clients.len(), table.readers.len(), table.items, prefixes.len()]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    static KEYS: [Bytes; 1] = [Bytes::from_static(b"k")];
+
+    /// A client that has read the key, and how often it was told since the last look.
+    fn reader() -> (Trackers, impl Fn() -> usize) {
+        let (trackers, ear) = (Trackers::default(), Ear::new(1));
+        let (limits, own) = (None, BTreeMap::new());
+        trackers.begin(
+            1,
+            Tracker { ear: ear.clone(), redirect: None, prefixes: Vec::new(), limits, own },
+        );
+        trackers.reads(1, KEYS.iter());
+        (trackers, move || std::iter::from_fn(|| ear.next().unwrap()).count())
+    }
+
+    #[test]
+    fn of_the_own_change_and_another_one_is_told_however_many_replicas_speak() {
+        let (trackers, told) = reader();
+        trackers.writes(1, KEYS.iter());
+        let heard = [1, 1, 2, 3].map(|index| {
+            trackers.changed(GroupId(1), Index(index), &KEYS);
+            told()
+        });
+        assert_eq!(heard, [0, 0, 1, 0]);
+    }
+
+    #[test]
+    fn a_key_that_has_no_room_is_told() {
+        let (trackers, told) = reader();
+        trackers.trim(1, 1_000);
+        assert_eq!((told(), trackers.counts()), (0, [1, 1, 1, 0]));
+        trackers.trim(1, 10);
+        assert_eq!((told(), trackers.counts()), (1, [1, 0, 0, 0]));
+    }
+}

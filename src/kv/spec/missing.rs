@@ -1,0 +1,12 @@
+//! The commands of Redis 7.2 that are not served. `docs/commands.md` says why.
+
+/// Their full names. The rules of a user may name them, so that those written for Redis are taken.
+#[rustfmt::skip]
+pub const MISSING: &[&str] = &[
+    "acl|load", "bgrewriteaof", "bgsave", "cluster|addslots", "cluster|addslotsrange", "cluster|bumpepoch",
+    "cluster|count-failure-reports", "cluster|delslots", "cluster|delslotsrange", "cluster|failover",
+    "cluster|flushslots", "cluster|forget", "cluster|meet", "cluster|myshardid", "cluster|replicate",
+    "cluster|reset", "cluster|saveconfig", "cluster|set-config-epoch", "cluster|setslot", "debug", "failover",
+    "migrate", "module|load", "module|loadex", "module|unload", "pfdebug", "pfselftest", "psync", "replconf",
+    "replicaof", "restore-asking", "save", "slaveof", "swapdb", "sync",
+];

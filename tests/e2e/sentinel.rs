@@ -1,0 +1,50 @@
+//! Clients in Sentinel mode find another node when theirs dies.
+
+use crate::cluster::Cluster;
+use crate::talk::{LIMIT, next, says, until};
+use crate::{gate, outside};
+use std::process::Command;
+
+#[test]
+fn a_node_names_itself_while_it_serves_and_tells_who_has_died() {
+    let cluster = Cluster::start_plain(gate::half());
+    let [one, two] = [1, 2].map(|node| cluster.plain(node).replace(':', " "));
+    let (mut client, mut listener) = (cluster.client(2), cluster.client(2));
+    says(&mut client, "CONFIG SET sentinel-master-names shop", "+OK");
+    until("all are well", || {
+        client.line("SENTINEL CKQUORUM shop").text().starts_with("OK 3").then_some(())
+    });
+    says(&mut client, "SENTINEL GET-MASTER-ADDR-BY-NAME mymaster", "nil");
+    says(&mut client, "SENTINEL GET-MASTER-ADDR-BY-NAME shop", &two.replace(' ', "\", \""));
+    says(&mut client, "SENTINEL MASTER shop", r#""flags", "master""#);
+    says(&mut client, "SENTINEL REPLICAS shop", &cluster.plain(3));
+    let id = cluster.client(3).line("SENTINEL MYID").text();
+    says(&mut client, "SENTINEL SENTINELS shop", &id);
+    listener.line("SUBSCRIBE +switch-master");
+    cluster.kill(1);
+    until("the switch is told", || {
+        next(&mut listener).contains(&format!("shop {one} {two}")).then_some(())
+    });
+    says(&mut client, "SENTINEL SLAVES shop", "s_down");
+    cluster.kill(3);
+    until("it names nobody", || client.line("SENTINEL MASTERS").items().is_empty().then_some(()));
+    says(&mut client, "SENTINEL GET-MASTER-ADDR-BY-NAME shop", "NOQUORUM");
+}
+
+#[test]
+fn redis_py_goes_on_with_one_retry() {
+    let Some(python) = outside::python_with_redis() else { return };
+    let cluster = Cluster::start_plain(gate::half());
+    let mut command = Command::new(python);
+    command.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/clients/sentinel.py"));
+    command.args([1, 2, 3].map(|node| cluster.plain(node)));
+    let script = std::thread::spawn(move || outside::run(&mut command, LIMIT));
+    let mut client = cluster.client(2);
+    until("it writes", || {
+        (script.is_finished() || client.line("EXISTS count").text() == "1").then_some(())
+    });
+    cluster.kill(1);
+    until("it is told to end", || client.line("SET end 1").is_ok().then_some(()));
+    let output = script.join().expect("it ends");
+    assert!(output.status.success(), "{}", outside::text(&output));
+}

@@ -1,0 +1,94 @@
+//! Key events and CLIENT TRACKING: a change at one node is heard at all, also where no replica is.
+
+use crate::cluster::Cluster;
+use crate::gate;
+use crate::reply::Reply;
+use crate::resp::Client;
+use crate::talk::{next, says, until};
+
+/// A client that keeps a copy of `k`.
+struct Cache {
+    client: Client,
+    /// How often it was told of that key by name.
+    named: usize,
+}
+
+impl Cache {
+    fn new(mut client: Client, mode: &str) -> Self {
+        client.line("HELLO 3");
+        says(&mut client, &format!("CLIENT TRACKING ON{mode}"), "+OK");
+        let mut cache = Self { client, named: 0 };
+        cache.read();
+        cache
+    }
+
+    fn read(&mut self) -> String {
+        until("the key is read", || {
+            let mut reply = self.client.line("GET k");
+            while let Reply::Push(_) = reply {
+                reply = self.client.read().expect("the reply comes");
+            }
+            (!reply.is_error()).then(|| reply.text())
+        })
+    }
+
+    /// It reads only when it is told to.
+    fn comes_to(&mut self, value: &str) {
+        loop {
+            let told = next(&mut self.client);
+            assert!(told.contains("invalidate"), "{told}");
+            self.named += usize::from(told.contains("\"k\""));
+            if self.read() == value {
+                return;
+            }
+        }
+    }
+}
+
+#[test]
+fn no_copy_stays_out_of_date_while_a_leader_dies() {
+    let cluster = Cluster::start_wide(gate::half(), 4, 3);
+    let leads = |node: &u16| cluster.cluster_client(*node).line("SET k first").is_ok();
+    let leader = until("somebody leads", || (1..=4).find(leads));
+    let others: Vec<_> = (1..=4).filter(|node| *node != leader).collect();
+    let modes = others.iter().flat_map(|node| ["", " BCAST PREFIX k"].map(|mode| (*node, mode)));
+    let mut caches: Vec<_> =
+        modes.map(|(node, mode)| Cache::new(cluster.client(node), mode)).collect();
+    let mut writer = cluster.client(others[0]);
+    for round in 0..20 {
+        if round == 10 {
+            cluster.kill(leader);
+        }
+        until("it is written", || writer.line(&format!("SET k {round}")).is_ok().then_some(()));
+        caches.iter_mut().for_each(|cache| cache.comes_to(&round.to_string()));
+    }
+    assert!(caches.iter().all(|cache| cache.named > 0));
+}
+
+#[test]
+fn listeners_hear_of_keys_at_every_node() {
+    let cluster = Cluster::start_plain(gate::half());
+    let mut client = cluster.client(1);
+    says(&mut cluster.client(2), "CONFIG SET notify-keyspace-events Ex$", "+OK");
+    says(&mut client, "CONFIG GET notify-*", "$xE");
+    let mut listeners = [1, 2, 3].map(|node| cluster.client(node));
+    listeners.iter_mut().for_each(|listener| says(listener, "PSUBSCRIBE __key*", ":1"));
+    let mut redirect = cluster.client(1);
+    says(
+        &mut client,
+        &format!("CLIENT TRACKING ON REDIRECT {}", redirect.line("CLIENT ID").text()),
+        "+OK",
+    );
+    redirect.line("SUBSCRIBE __redis__:invalidate");
+    says(&mut client, "GET k", "nil");
+    says(&mut client, "SET k v PX 1", "+OK");
+    assert!(next(&mut redirect).starts_with(r#"["message", "__redis__:invalidate""#));
+    for listener in &mut listeners {
+        for event in ["set", "expired"] {
+            assert_eq!(
+                next(listener),
+                format!(r#"["pmessage", "__key*", "__keyevent@0__:{event}", "k"]"#)
+            );
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! Users: the same at every node, whatever it has missed.
+
+use crate::cluster::Cluster;
+use crate::newcomer::Newcomer;
+use crate::nodes::NODES;
+use crate::resp::{Client, request};
+use crate::talk::{says, until};
+use crate::{gate, outside};
+
+/// How the SHA-256 of `secret` begins.
+const HASH: &str = "2bb80d537b1da3e3";
+
+#[test]
+fn a_change_is_in_force_everywhere_when_it_is_answered_and_leaves_a_trace() {
+    let cluster = Cluster::start_plain(gate::half());
+    let mut admin = cluster.client(1);
+    says(&mut admin, "ACL SETUSER ada on >secret ~* &* +@all", "+OK");
+    says(&mut admin, "AUTH ada secret", "+OK");
+    says(&mut admin, "ACL GETUSER ada", HASH);
+    for node in 1..=NODES {
+        says(
+            &mut admin,
+            &format!("ACL SETUSER app reset on >word{node} ~* &news +@read +subscribe"),
+            "+OK",
+        );
+        let mut client = cluster.client(node);
+        says(&mut client, &format!("AUTH app word{}", node - 1), "WRONGPASS");
+        says(&mut client, &format!("AUTH app word{node}"), "+OK");
+        says(&mut client, "GET k", "nil");
+        says(&mut client, "SET k v", "NOPERM");
+    }
+    says(&mut admin, "ACL LOG 1", r#""object", "set", "username", "app""#);
+    for change in ["ACL SETUSER app resetchannels &other", "ACL DELUSER app"] {
+        let mut listener = cluster.client(3);
+        says(&mut listener, "AUTH app word3", "+OK");
+        listener.line("SUBSCRIBE news");
+        assert!(!admin.line(change).is_error() && listener.closed(), "{change}");
+    }
+    says(&mut admin, "FLUSHALL", "+OK");
+    let history = outside::text(&cluster.ctl(&["history"]));
+    assert!(
+        history.contains("redis:ada@127.0.0.1") && history.contains("ACL DELUSER app"),
+        "{history}"
+    );
+    let log = std::fs::read_to_string(cluster.folder.join("node-1/log")).expect("a log");
+    for line in [
+        "audit: FLUSHALL user=\"ada\"",
+        "audit: ACL DELUSER app",
+        "audit: failed login user=\"app\"",
+    ] {
+        assert!(log.contains(line), "{line}: {log}");
+    }
+    let told = [history, log, outside::text(&cluster.ctl(&["--json", "query"]))].concat();
+    assert!(
+        !told.contains(HASH) && !told.contains("secret\"") && !told.contains("word3"),
+        "{told}"
+    );
+}
+
+#[test]
+fn of_changes_at_several_nodes_at_once_none_is_lost() {
+    let cluster = Cluster::start_plain(gate::half());
+    std::thread::scope(|scope| {
+        for (node, mut client) in (1..=NODES).map(|node| (node, cluster.client(node))) {
+            scope.spawn(move || {
+                (0..5).for_each(|round| {
+                    says(&mut client, &format!("ACL SETUSER u ~{node}:{round}"), "+OK")
+                })
+            });
+        }
+    });
+    let user = cluster.client(1).line("ACL GETUSER u").to_string();
+    assert_eq!(user.matches('~').count(), 15, "{user}");
+}
+
+/// From the first moment in which it listens.
+fn lets_in_only_with_the_password(address: &str) {
+    until("it asks for the password", || {
+        let reply = Client::connect(address).ok()?.try_command(&[b"GET", b"k"]).ok()?;
+        assert!(reply.is_error(), "{address} has let a stranger in: {reply}");
+        reply.text().starts_with("NOAUTH").then_some(())
+    });
+    until("it takes the password", || {
+        let mut client = Client::connect(address).ok()?;
+        client.line("AUTH secret");
+        (client.try_command(&[b"GET", b"k"]).ok()?.text() == "v").then_some(())
+    });
+}
+
+#[test]
+fn a_node_that_has_missed_the_password_lets_nobody_in_without_it() {
+    let mut cluster = Cluster::start_plain(gate::half());
+    let mut admin = cluster.client(1);
+    says(&mut admin, "SET k v", "+OK");
+    cluster.kill(3);
+    until("the password is set", || {
+        admin.line("CONFIG SET requirepass secret").is_ok().then_some(())
+    });
+    cluster.kill(1);
+    cluster.kill(2);
+    // Alone it cannot know, and what it is asked meanwhile is not carried out when the others come.
+    cluster.revive(3);
+    let mut stranger = until("it listens", || Client::connect(&cluster.plain(3)).ok());
+    stranger.send(&request(&[b"DEL", b"k"])).expect("it reads");
+    cluster.revive(1);
+    cluster.revive(2);
+    assert!(stranger.read().is_err() || stranger.closed());
+    (1..=NODES).for_each(|node| lets_in_only_with_the_password(&cluster.plain(node)));
+    let fourth = Newcomer::start(&cluster, 4);
+    lets_in_only_with_the_password(&fourth.plain());
+}

@@ -1,0 +1,98 @@
+//! What monitoring and tools look at, and that nothing of Redis is missing without a word.
+
+use crate::cluster::Cluster;
+use crate::gate;
+use crate::outside::Redis;
+use crate::resp::{Client, request};
+use crate::talk::{next, says, until};
+use eraft::kv::spec::{Found, MISSING};
+use std::collections::BTreeSet;
+
+/// What `COMMAND LIST` of Redis 7.2 has more than that of 7.0, with which tests compare.
+const NEW_IN_7_2: [&str; 4] = ["client|no-touch", "client|setinfo", "cluster|myshardid", "waitaof"];
+
+#[test]
+fn each_command_of_redis_is_served_or_stands_in_the_manual_with_a_reason() {
+    let page = include_str!("../../docs/commands.md");
+    let (_, chapter) = page.split_once("## What is missing").expect("the chapter");
+    let rows = chapter
+        .lines()
+        .take_while(|line| !line.starts_with('#'))
+        .filter_map(|line| line.strip_prefix("| `")?.split_once("` | "));
+    let told = rows
+        .filter(|(_, reason)| reason.len() > 10)
+        .map(|(name, _)| name.to_lowercase().replace(' ', "|"));
+    assert_eq!(told.collect::<Vec<_>>(), MISSING);
+    let Some(redis) = Redis::start() else { return };
+    let all = Client::connect(&redis.address).expect("it listens").line("COMMAND LIST");
+    let all = all.items().iter().map(|name| name.text()).chain(NEW_IN_7_2.map(String::from));
+    let missing: BTreeSet<_> =
+        all.filter(|name| Found::by_full_name(name.as_bytes()).is_none()).collect();
+    assert_eq!(Vec::from_iter(missing), MISSING);
+}
+
+#[test]
+fn each_setting_of_redis_can_be_read() {
+    let Some(redis) = Redis::start() else { return };
+    let ours = Cluster::shared().client(1).line("CONFIG GET *");
+    let theirs = Client::connect(&redis.address).expect("it listens").line("CONFIG GET *");
+    let missing: Vec<_> =
+        theirs.items().iter().step_by(2).filter(|name| ours.get(&name.text()).is_none()).collect();
+    assert!(theirs.items().len() > 300 && missing.is_empty(), "{missing:?}");
+}
+
+#[test]
+fn what_clients_do_is_counted_and_shown_without_passwords() {
+    let cluster = Cluster::start_wide(gate::half(), 1, 1);
+    let (mut client, mut monitor) = (cluster.client(1), cluster.client(1));
+    says(&mut client, "CONFIG SET slowlog-log-slower-than 0 latency-monitor-threshold 1", "+OK");
+    says(&mut client, "CONFIG RESETSTAT", "+OK");
+    says(&mut monitor, "MONITOR", "+OK");
+    for (line, shown) in [
+        ("SET k a\"é", r#""SET" "k" "a\"\xc3\xa9""#),
+        ("MGET k k none", r#""k" "none""#),
+        ("AUTH a secret", r#""AUTH" "(redacted)" "(redacted)""#),
+    ] {
+        client.line(line);
+        let seen = monitor.read().expect("a line").text();
+        assert!(seen.ends_with(shown), "{seen}");
+    }
+    says(&mut client, "SLOWLOG GET 1", r#"["AUTH", "(redacted)", "(redacted)"]"#);
+    let info = client.line("INFO everything").text();
+    let counts = [
+        "keyspace_hits:2",
+        "keyspace_misses:1",
+        "cmdstat_mget:calls=1,",
+        "errorstat_WRONGPASS:count=1",
+        "acl_access_denied_auth:1",
+        "latency_percentiles_usec_set:p50=",
+    ];
+    assert!(counts.iter().all(|count| info.contains(count)), "{info}");
+    says(&mut client, "LATENCY HISTOGRAM set", r#"["set", ["calls", :1"#);
+    says(&mut client, "CONFIG RESETSTAT", "+OK");
+    // Counting the keys for INFO is no hit.
+    client.line("INFO keyspace");
+    let info = client.line("INFO everything").text();
+    assert!(
+        info.contains("keyspace_hits:0") && !counts.iter().any(|count| info.contains(count)),
+        "{info}"
+    );
+    client.command(&["EVAL", "for i = 1, 3000000 do end", "0"]);
+    says(&mut client, "LATENCY LATEST", r#"["command", :"#);
+    says(&mut client, "LATENCY GRAPH command", "#");
+    says(&mut client, "WAITAOF 1 0 0", "[:1, :0]");
+}
+
+#[test]
+fn writes_wait_for_the_end_of_a_pause_and_idle_clients_go() {
+    let cluster = Cluster::start_wide(gate::half(), 1, 1);
+    let (mut client, mut writer) = (cluster.client(1), cluster.client(1));
+    says(&mut client, "CLIENT PAUSE 600000 WRITE", "+OK");
+    writer.send(&[request(&[b"PING"]), request(&[b"INCR", b"k"])].concat()).expect("it reads");
+    assert_eq!(next(&mut writer), "+PONG");
+    says(&mut client, "GET k", "nil");
+    says(&mut client, "CLIENT UNPAUSE", "+OK");
+    assert_eq!(next(&mut writer), ":1");
+    says(&mut client, "CONFIG SET timeout 1", "+OK");
+    until("the idle one is let go", || writer.closed().then_some(()));
+}
