@@ -9,7 +9,7 @@ x-node: &node
   image: eraft:local
   restart: unless-stopped
   stop_grace_period: 15s
-  command: ["run"]
+  command: ["run", "--config", "/certs/dashboard.toml"]
 
 x-environment: &environment
   ERAFT_DATA_DIR: /data
@@ -22,6 +22,8 @@ x-environment: &environment
   # where that of each node is published.
   ERAFT_REDIS_PUBLISHED: 0.0.0.0:17379
   ERAFT_PUBLISHED: 1=127.0.0.1:7379,2=127.0.0.1:7380,3=127.0.0.1:7381
+  # To a container this machine is another one, so the dashboard needs its own port.
+  ERAFT_DASHBOARD: 0.0.0.0:8443
   # The ports are published on 127.0.0.1 only, and the network is Docker's own.
   ERAFT_INSECURE_PUBLIC: "true"
 
@@ -30,19 +32,19 @@ services:
     <<: *node
     hostname: node1
     environment: { <<: *environment, ERAFT_NODE_ID: "1" }
-    ports: ["127.0.0.1:6379:6379", "127.0.0.1:7379:17379", "127.0.0.1:8080:8080"]
+    ports: ["127.0.0.1:6379:6379", "127.0.0.1:7379:17379", "127.0.0.1:8080:8080", "127.0.0.1:8443:8443"]
     volumes: ["data1:/data", "./target/compose/certs/node-1:/certs:ro", "./target/compose/certs/admin:/admin:ro"]
   node2:
     <<: *node
     hostname: node2
     environment: { <<: *environment, ERAFT_NODE_ID: "2" }
-    ports: ["127.0.0.1:6380:6379", "127.0.0.1:7380:17379", "127.0.0.1:8081:8080"]
+    ports: ["127.0.0.1:6380:6379", "127.0.0.1:7380:17379", "127.0.0.1:8081:8080", "127.0.0.1:8444:8443"]
     volumes: ["data2:/data", "./target/compose/certs/node-2:/certs:ro"]
   node3:
     <<: *node
     hostname: node3
     environment: { <<: *environment, ERAFT_NODE_ID: "3" }
-    ports: ["127.0.0.1:6381:6379", "127.0.0.1:7381:17379", "127.0.0.1:8082:8080"]
+    ports: ["127.0.0.1:6381:6379", "127.0.0.1:7381:17379", "127.0.0.1:8082:8080", "127.0.0.1:8445:8443"]
     volumes: ["data3:/data", "./target/compose/certs/node-3:/certs:ro"]
 
 volumes:

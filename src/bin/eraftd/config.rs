@@ -37,7 +37,8 @@ pub(crate) struct Config {
     #[arg(long, env = "ERAFT_NODE_ID", value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) node_id: Option<u32>,
-    /// Instead of --node-id: the name of a pod of a StatefulSet. `eraft-0` is node 1.
+    /// Instead of --node-id: the name of a pod of a StatefulSet. `eraft-0` is node 1. A pod that --cluster does
+    /// not name joins those that it does.
     #[arg(long, env = "ERAFT_POD_NAME", value_name = "NAME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) pod_name: Option<String>,

@@ -50,13 +50,18 @@ pub(crate) fn check(config: Config) -> Result<NodeSettings, Trouble> {
         config.data_dir.ok_or_else(|| missing("--data-dir", "where the data is kept"))?;
     let certs_dir =
         config.certs.ok_or_else(|| missing("--certs", "the folder with the certificates"))?;
-    let join: Vec<String> =
+    let mut join: Vec<String> =
         config.join.unwrap_or_default().iter().map(ToString::to_string).collect();
     let cluster = match config.cluster {
         Some(_) if !join.is_empty() => {
             return Err(Trouble::new(
                 "--cluster is for nodes that found a cluster, --join for those that come later; give one of them",
             ));
+        }
+        // All pods of a set have the same settings.
+        Some(founders) if config.pod_name.is_some() && !founders.0.contains_key(&node) => {
+            join = founders.0.values().map(ToString::to_string).collect();
+            Cluster::default()
         }
         Some(cluster) => cluster,
         None if !join.is_empty() => Cluster(BTreeMap::new()),

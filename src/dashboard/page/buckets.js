@@ -5,10 +5,14 @@ import { BUCKETS, bytes, card, colour, groupLink, groupName, h, note, table, who
 import { action, ask, lately, propose, state } from "./state.js";
 
 const SIDE = 128;
+/** Between two counts: each is a read of every bucket. */
+const COUNTS_MS = 15_000;
 const [MOVING, DOWN] = ["#f7b94e", "#e5394f"];
 const STEPS = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -SIDE, ArrowDown: SIDE };
 
 const view = { mode: "Owner", bucket: 0, found: null };
+/** All buckets, and what they were made from: they are painted again only when that changes. */
+let described = { sources: [] };
 
 function change(news) {
   Object.assign(view, news);
@@ -20,7 +24,12 @@ function choose(bucket) {
 }
 
 export function buckets() {
-  const all = describe(lately("buckets", 5000).value?.keys ?? []);
+  const counts = lately("buckets", COUNTS_MS).value?.keys;
+  const sources = [counts, state.ranges, state.groups, view.mode];
+  if (sources.some((one, place) => one !== described.sources[place])) {
+    described = { sources, all: describe(counts ?? []) };
+  }
+  const { all } = described;
   const mode = (mode) =>
     h("button", { "aria-pressed": `${view.mode === mode}`, onclick: () => change({ mode }) }, mode);
   return [
@@ -65,8 +74,9 @@ function map(all) {
   };
   const [left, top] = [view.bucket % SIDE, Math.floor(view.bucket / SIDE)].map((n) => n / SIDE * 100);
   const roomy = state.ranges.filter(([first, last, owner]) => owner && last - first > 7 * SIDE);
-  const label = ([first, last, owner]) =>
-    h("b", { style: `top:${(first + last) / 2 / BUCKETS * 100}%` }, groupName(owner));
+  const label = ([first, last, owner, desired]) =>
+    h("b", { style: `top:${(first + last) / 2 / BUCKETS * 100}%` }, groupName(owner),
+      desired && desired !== owner && ` → ${desired}`);
   const key = (fill, text) => h("small", h("i.dot", { style: `background:${fill}` }), text);
   const fullest = view.mode === "Bytes" ? `about ${bytes(most)}` : `${whole(most)} keys`;
   return [
@@ -77,6 +87,8 @@ function map(all) {
 }
 
 function paint(canvas, all, fullness) {
+  if (canvas.painted === all) return;
+  canvas.painted = all;
   const pen = canvas.getContext("2d");
   const [byOwner, least] = view.mode === "Owner" ? [true, 0.55] : [false, 0.06];
   let last;
@@ -106,7 +118,7 @@ function chosen({ owner, to, keys, size }) {
     (error) => change({ found: error.message }));
   const way = [owner ? groupLink(owner) : "nobody", to && [" → ", groupLink(to)]];
   return card(h("span", { "aria-live": "polite" }, `Bucket ${view.bucket}`), null,
-    table(["Owner", "Keys", "About"], [[way, whole(keys), bytes(size)]]),
+    table(["Owner", "Keys", "Size, about"], [[way, whole(keys), bytes(size)]]),
     form(locate, "Find", ["The bucket of a key", { name: "key", placeholder: "user:42" }]),
     view.found && note(view.found));
 }

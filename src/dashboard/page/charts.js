@@ -68,6 +68,7 @@ function chart([title, format, together], lines, start, span) {
   const drawing = {
     viewBox: `0 0 ${WIDTH} ${HEIGHT}`,
     preserveAspectRatio: "none",
+    "stroke-width": span > HOUR / 6 ? 1 : 1.75,
     role: "img",
     "aria-label": `${title} of each node, at most ${format(peak)}`,
     onpointermove: point,
@@ -75,7 +76,7 @@ function chart([title, format, together], lines, start, span) {
   };
   return h("section.card.chart",
     h("div.row", h("h2", title), h("span.value", format(values.length ? together(values) : null))),
-    h("small", peak > 0 ? format(peak) : "none"),
+    h("small", peak > 0 ? `node peak ${format(peak)}` : "none"),
     h("svg", drawing, lines.map((one) => line(one, place)),
       pointer !== null && h("path", { d: `M${pointer * WIDTH} 0V${HEIGHT}`, stroke: "gray" })),
     h("div.row", h("small", `${duration(span)} ago`),

@@ -4,7 +4,7 @@ import { charts } from "./charts.js";
 import { days, nodeTable } from "./overview.js";
 import {
   BUCKETS, badge, bar, bytes, card, figures, groupLink, groupName, h, list, nodeLink, note,
-  percent, strength, table, whole,
+  percent, strength, table, weakestFirst, whole,
 } from "./parts.js";
 import { action, lately, state } from "./state.js";
 
@@ -27,7 +27,6 @@ function matrix(groups, nodes, base, page = 0) {
     group.id > 0 && [bar(group.keys / most), whole(group.keys)],
     group.id > 0 && bytes(group.bytes),
   ];
-  const sorted = groups.toSorted((a, b) => (a.spare ?? -1) - (b.spare ?? -1));
   const [first, end] = [page * PAGE, Math.min(groups.length, (page + 1) * PAGE)];
   const aside = [
     h("small", `${Math.min(first + 1, end)} to ${end} of ${whole(groups.length)}, the weakest first`),
@@ -35,7 +34,7 @@ function matrix(groups, nodes, base, page = 0) {
     end < groups.length && h("a", { href: `${base}/${page + 1}` }, "Next"),
   ];
   const heads = ["Group", "State", ...nodes.map(({ id }) => nodeLink(id)), "Buckets", "Keys", "Data"];
-  return card("Groups", aside, table(heads, sorted.slice(first, end).map(row)));
+  return card("Groups", aside, table(heads, weakestFirst(groups).slice(first, end).map(row)));
 }
 
 export const topology = (page) =>

@@ -3,7 +3,7 @@
 import { charts } from "./charts.js";
 import {
   BUCKETS, badge, bar, bytes, card, duration, figures, groupLink, groupName, h, list, micros,
-  nodeLink, note, percent, plural, short, strength, sum, table, whole,
+  nodeLink, note, percent, plural, short, strength, sum, table, weakestFirst, whole,
 } from "./parts.js";
 import { action, state } from "./state.js";
 
@@ -18,9 +18,9 @@ export function overview() {
   return [
     h(`section.card.verdict.${tone}`,
       h("div.stack", h("h1", { "aria-live": "polite" }, headline), h("p", detail), list(problems)),
-      cluster && tiles(state.groups)),
+      cluster && tiles(weakestFirst(state.groups))),
     totals(),
-    card("Nodes", upgrade(), nodeTable(nodes)),
+    card("Nodes", upgrade() || h("small", "stop one at a time"), nodeTable(nodes)),
     charts(nodes, 4),
     h("div.split", commands(), h("div.stack", moves(), errors())),
   ];
@@ -102,8 +102,7 @@ function upgrade() {
 }
 
 export function nodeTable(nodes) {
-  const heads =
-    ["Node", "State", "May stop", "Leads", "Disk", "Sync p99", "Lag", "Memory", "Version", "Up"];
+  const heads = ["Node", "State", "May stop", "Leads", "Disk", "Sync p99", "Lag", "Memory", "Version"];
   return table(heads, nodes.map(nodeRow), { folds: true });
 }
 
@@ -111,7 +110,7 @@ function nodeRow(node) {
   const name = [nodeLink(node.id), " ", h("small", node.zone)];
   if (!node.alive) {
     const shown = state.overview.untold.includes(node.id) ? ["warn", "unknown"] : ["bad", "down"];
-    return [name, badge(...shown, node.reason), ...Array(8).fill(null)];
+    return [name, badge(...shown, node.reason), ...Array(7).fill(null)];
   }
   const trouble =
     node.disk_low && "disk full" || node.disk_slow && "disk slow" || node.draining && "draining";
@@ -119,7 +118,7 @@ function nodeRow(node) {
   const used = 1 - node.disk_free_bytes / node.disk_size_bytes;
   return [
     name,
-    trouble ? badge("warn", trouble) : badge("good", "up"),
+    trouble ? badge("warn", trouble) : badge("good", `up ${duration(node.uptime_seconds)}`),
     node.obstacles.length ? badge("bad", "no", node.obstacles.join("\n")) : badge("good", "yes"),
     [held.filter((group) => group.leader === node.id).length, h("small", ` of ${held.length}`)],
     [used >= 0 && bar(used, used > 0.9 ? "warn" : "info"), `${bytes(node.disk_free_bytes)} free`],
@@ -127,7 +126,6 @@ function nodeRow(node) {
     whole(node.lag),
     bytes(node.memory_bytes),
     node.program,
-    duration(node.uptime_seconds),
   ];
 }
 
@@ -135,7 +133,7 @@ function commands() {
   const all = state.overview.commands.toSorted((a, b) => b.errors - a.errors || b.calls - a.calls);
   const most = Math.max(...all.map((one) => one.per_second));
   const row = (one) => [
-    one.name.toUpperCase(),
+    one.name === "unknown" ? h("span.dim", "no such") : one.name.toUpperCase(),
     h(one.errors ? "span.bad" : "span.dim", whole(one.errors)),
     micros(one.p99_micros),
     micros(one.p50_micros),

@@ -55,11 +55,15 @@ function update(element, { attributes, children }) {
 
 const known = (format) => (value) => (Number.isFinite(value) ? format(value) : "–");
 const three = new Intl.NumberFormat("en", { maximumSignificantDigits: 3 }).format;
-const compact = new Intl.NumberFormat("en", { notation: "compact", maximumFractionDigits: 1 });
+const compact = new Intl.NumberFormat("en", { notation: "compact", maximumSignificantDigits: 3 });
 export const whole = known(new Intl.NumberFormat("en", { maximumFractionDigits: 0 }).format);
 export const short = known((value) => (value > 0 && value < 0.1 ? "<0.1" : compact.format(value)));
 export const percent = known((share) => `${three(share * 100)} %`);
-export const micros = known((us) => (us < 1e6 ? `${three(us / 1e3)} ms` : `${three(us / 1e6)} s`));
+export const micros = known((us) => {
+  // The histograms tell nothing apart below this.
+  if (us <= 100) return "<0.1 ms";
+  return us < 1e6 ? `${three(us / 1e3)} ms` : `${three(us / 1e6)} s`;
+});
 export const bytes = known((size) => {
   const power = Math.min(4, Math.floor(Math.log2(Math.max(size, 1)) / 10));
   return `${three(size / 1024 ** power)} ${["B", "KiB", "MiB", "GiB", "TiB"][power]}`;
@@ -80,7 +84,8 @@ export const colour = (id) => `oklch(${id % 2 ? 0.68 : 0.74} 0.14 ${140 + ((id *
 export const dot = (id) => h("i.dot", { style: `background:${colour(id)}` });
 export const badge = (tone, text, title) => h(`span.badge.${tone}`, { title }, text);
 export const note = (...text) => h("p.dim", text);
-export const list = (lines) => lines.length > 0 && h("ul", lines.map((line) => h("li", line)));
+const quoted = (line) => line.split("`").map((part, place) => (place % 2 ? h("code", part) : part));
+export const list = (lines) => lines.length > 0 && h("ul", lines.map((one) => h("li", quoted(one))));
 export const groupName = (id) => (id === 0 ? "config" : `group ${id}`);
 export const groupLink = (id) => h("a", { href: `#/group/${id}` }, groupName(id));
 export const nodeLink = (id) => h("a", { href: `#/node/${id}` }, dot(id), `node ${id}`);
@@ -98,6 +103,8 @@ export function table(heads, rows, { folds } = {}) {
     h("thead", h("tr", heads.map((head) => h("th", { scope: "col" }, head)))),
     h("tbody", rows.map((cells) => h("tr", cells.map(cell))))));
 }
+
+export const weakestFirst = (groups) => groups.toSorted((a, b) => (a.spare ?? -1) - (b.spare ?? -1));
 
 /** A tone and words for how a group stands. */
 export function strength({ spare, leader }) {
