@@ -388,6 +388,7 @@ impl GroupActor {
             self.refuse(event);
             return;
         };
+        let is_health = matches!(event, Event::Health { .. });
         let effects = &mut self.effects;
         let handled = guarded(|| core.driver.handle(event, now, effects));
         match handled.and_then(|()| guarded(|| self.carry_out(context))) {
@@ -397,6 +398,10 @@ impl GroupActor {
                     self.seed.board.fresh.store(is_fresh, Relaxed);
                 }
                 self.keep_time(context);
+                // A leader sleeps on when a follower dies, and no tick would tell of it.
+                if is_health && self.seed.board.leads() {
+                    self.publish_metrics();
+                }
             }
             Err(panicked) => self.died(&format!("it panicked: {}", panicked.0), context),
         }

@@ -83,22 +83,26 @@ impl GroupActor {
         self.metrics.relayed_peers.set(count(peers().filter(|p| p.relayed_by.is_some()).count()));
         let present = status.secretaries.iter().filter(|secretary| secretary.present);
         self.metrics.secretaries.set(count(present.count()));
-        self.metrics.set_peers(&peer_figures(&status));
+        let health = self.seed.shared.health();
+        self.metrics.set_peers(&peer_figures(&status, |peer| health.is_lost(peer)));
     }
 }
 
 /// What a leader says of the others, and whether it could do without each voter; of a replica that
 /// does not lead, nothing.
-fn peer_figures(status: &Status) -> BTreeMap<NodeId, PeerFigures> {
+fn peer_figures(
+    status: &Status,
+    is_lost: impl Fn(NodeId) -> bool,
+) -> BTreeMap<NodeId, PeerFigures> {
     if status.role != Role::Leader {
         return BTreeMap::new();
     }
     let lag = |matched: u64| status.last.0.saturating_sub(matched);
-    // Whoever is silent for an election time-out is probed again.
+    // Whoever is silent for an election time-out is probed again, unless the group sleeps.
     let sound = status
         .peers
         .iter()
-        .filter(|peer| peer.state == ProgressState::Replicate)
+        .filter(|peer| peer.state == ProgressState::Replicate && !is_lost(peer.id))
         .filter(|peer| lag(peer.matched.0) <= PROMOTION_LAG_MAX);
     let sound: Vec<NodeId> = sound.map(|peer| peer.id).chain([status.id]).collect();
     let is_needed = |node: NodeId| {
@@ -163,7 +167,7 @@ mod tests {
     }
 
     fn needed(status: &Status) -> Vec<u32> {
-        let figures = peer_figures(status).into_iter();
+        let figures = peer_figures(status, |_| false).into_iter();
         figures.filter(|(_, one)| one.needed == Some(true)).map(|(node, _)| node.0).collect()
     }
 
@@ -173,9 +177,10 @@ mod tests {
         let well = leader(&[1, 2, 3], &[(2, Replicate, 9_000), (3, Replicate, 8_000)]);
         assert_eq!(needed(&well), [0_u32; 0]);
         assert_eq!(
-            peer_figures(&well)[&NodeId(3)],
+            peer_figures(&well, |_| false)[&NodeId(3)],
             PeerFigures { lag: Some(1_000), needed: Some(false) }
         );
+        assert_eq!(peer_figures(&well, |peer| peer.0 == 3)[&NodeId(2)].needed, Some(true));
         for third in [(3, Probe, 9_000), (3, Replicate, 10), (3, Snapshot(Index(5)), 0)] {
             assert_eq!(needed(&leader(&[1, 2, 3], &[(2, Replicate, 9_000), third])), [1, 2]);
         }
@@ -185,6 +190,6 @@ mod tests {
             "an observer does not count"
         );
         let follower = Status { role: Role::Follower, ..well };
-        assert!(peer_figures(&follower).is_empty());
+        assert!(peer_figures(&follower, |_| false).is_empty());
     }
 }
