@@ -86,7 +86,9 @@ impl Client {
         let mut results = vec![None; commands.len()];
         let mut open = Vec::with_capacity(commands.len());
         for (place, command) in commands.into_iter().enumerate() {
-            if command.first_key().is_none() {
+            // FUNCTION names a bucket in place of a key.
+            let is_function = matches!(command, Command::Script(_)) && command.bucket().is_some();
+            if command.first_key().is_none() && !is_function {
                 let refusal = ReplyError::err("a command without a key");
                 results[place] = Some(Err(ClientError::Rejected(refusal)));
                 continue;

@@ -14,12 +14,15 @@ use flag::{DENYOOM, MOVABLE_KEYS, READONLY, WRITE};
 use std::cmp::Ordering;
 
 const SOURCE: KeySpec = KeySpec::new(1, 0, 1, &["RO", "access"]);
+const TARGET: KeySpec = KeySpec::next_to("STORE", 2, &["OW", "update"]);
+/// From this feature level on a second STORE is refused, and DESC turns an unsorted list round.
+const STRICT_LEVEL: u32 = 7;
 const CATEGORIES: u32 = category::SET | category::SORTED_SET | category::LIST | category::DANGEROUS;
 
 #[rustfmt::skip]
 pub(in crate::kv) const COMMANDS: &[Spec] = &[
     Spec::typed("sort", -2, WRITE | DENYOOM | MOVABLE_KEYS, sort).of("generic", CATEGORIES).of_level(4)
-        .keys(&[SOURCE, KeySpec::next_to("STORE", 2, &["OW", "update"])])
+        .keys(&[SOURCE, TARGET])
         .since("1.0.0", "Sorts the elements of a list, a set or a sorted set, and stores them if asked to.")
         .costs("O(N+M*log(M)) for N elements, of which M are returned"),
     Spec::typed("sort_ro", -2, READONLY | MOVABLE_KEYS, sort).of("generic", CATEGORIES).of_level(4)
@@ -86,6 +89,12 @@ fn sort(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let request = Request::parse(words)?;
     let home = split(&words[1]).0;
     let (kind, mut elements) = elements(keys, &words[1])?;
+    let is_strict = keys.open(&words[1])?.1.level() >= STRICT_LEVEL;
+    // Only the key behind the first STORE was routed, checked for rights and put into its database.
+    let announced = TARGET.positions(words).next().map(|at| &words[at]);
+    if is_strict && request.store.is_some() && request.store != announced {
+        return Err(ReplyError::err("SORT takes the word STORE only once").into());
+    }
     let (mut by, mut by_text) = (request.by, request.by_text);
     // A pattern without a star is the same for all: they stay as they are.
     let mut as_they_are = by.is_some_and(|pattern| !pattern.contains(&b'*'));
@@ -94,7 +103,7 @@ fn sort(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         (as_they_are, by_text, by) = (false, true, None);
     }
     if as_they_are {
-        if request.down && kind == Some(Kind::SortedSet) {
+        if request.down && (is_strict || kind == Some(Kind::SortedSet)) {
             elements.reverse();
         }
     } else {
