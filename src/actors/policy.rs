@@ -1,20 +1,21 @@
 //! The users and settings that are in force at this node's Redis ports, and how sure it is of them.
 
 use crate::codec;
-use crate::ids::TableVersion;
+use crate::ids::{NodeId, TableVersion};
 use crate::kv::acl::{DEFAULT_USER, User};
 use crate::kv::tuning::Tuning;
-use crate::shard::{Settings, Table, TableStamp};
+use crate::shard::{Settings, Table, TableStamp, USER_PREFIX};
 use crate::time::MonoMillis;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use tokio::sync::Notify;
 
-/// How the names of users begin among the settings.
-const USER: &str = "user ";
-/// So long a peer's word counts that it has a newer table: it says so ten times a second.
-const OFFER_MILLIS: u64 = 1_000;
+/// A peer says ten times a second which table it has. After so long without that, something may have been missed …
+const SILENCE_MILLIS: u64 = 500;
+/// … and for so long a newer table is waited for.
+const DOUBT_MILLIS: u64 = 5_000;
 
 /// The settings of a table, understood.
 #[derive(Debug)]
@@ -28,7 +29,7 @@ impl Policy {
     pub(crate) fn of(settings: &Settings) -> Self {
         let mut policy = Self::default();
         for (name, value) in &settings.values {
-            let is_read = if let Some(name) = name.strip_prefix(USER) {
+            let is_read = if let Some(name) = name.strip_prefix(USER_PREFIX) {
                 policy.users.remove(name);
                 codec::decode(value).map(|user| policy.users.insert(name.into(), user)).is_ok()
             } else {
@@ -50,7 +51,7 @@ impl Policy {
 
     /// The setting that makes a user, or takes one away.
     pub(crate) fn setting(name: &str, user: Option<User>) -> (String, Option<Bytes>) {
-        (format!("{USER}{name}"), user.map(|user| codec::encode(&user.at_node(None)).into()))
+        (format!("{USER_PREFIX}{name}"), user.map(|user| codec::encode(&user.at_node(None)).into()))
     }
 }
 
@@ -66,6 +67,8 @@ pub(crate) struct Policies {
     known: Mutex<Known>,
     /// Raised with each change, so that connections can keep a copy.
     revision: AtomicU64,
+    /// Told of each change. For one waiter.
+    pub(crate) changed: Notify,
     /// The bits of `notify-keyspace-events`, which are read for each entry.
     pub(crate) events: AtomicU32,
 }
@@ -80,6 +83,9 @@ struct Known {
     confirmed: Option<TableVersion>,
     /// A newer table that a peer has, and when it said so.
     offered: Option<(TableStamp, MonoMillis)>,
+    /// When each peer last spoke, and when one last did so after a silence.
+    heard: BTreeMap<NodeId, MonoMillis>,
+    reunited: MonoMillis,
 }
 
 impl Policies {
@@ -107,6 +113,7 @@ impl Policies {
             (known.policy, known.settings) = (Arc::new(Policy::of(&settings)), settings);
             self.events.store(known.policy.tuning.events.bits(), Ordering::Relaxed);
             self.revision.fetch_add(1, Ordering::Release);
+            self.changed.notify_one();
         }
     }
 
@@ -115,10 +122,14 @@ impl Policies {
         self.known().confirmed = Some(newest);
     }
 
-    /// A peer has this table.
-    pub(crate) fn offered(&self, stamp: TableStamp, now: MonoMillis) {
+    /// A peer has this table. Changes of settings are brought at once to all that are there, so a newer table is a
+    /// reason for doubt only after a silence.
+    pub(crate) fn offered(&self, peer: NodeId, stamp: TableStamp, now: MonoMillis) {
         let mut known = self.known();
-        if known.stamp < Some(stamp) {
+        if known.heard.insert(peer, now).is_none_or(|last| now.since(last) >= SILENCE_MILLIS) {
+            known.reunited = now;
+        }
+        if known.stamp < Some(stamp) && now.since(known.reunited) < DOUBT_MILLIS {
             known.offered = Some((stamp, now));
         }
     }
@@ -132,7 +143,7 @@ impl Policies {
     /// Whether none are known, or a peer may know newer ones.
     pub(crate) fn is_behind(&self, now: MonoMillis) -> bool {
         let known = self.known();
-        let offered = known.offered.filter(|(_, at)| now.since(*at) < OFFER_MILLIS);
+        let offered = known.offered.filter(|(_, at)| now.since(*at) < DOUBT_MILLIS);
         known.stamp.is_none() || known.stamp < offered.map(|(stamp, _)| stamp)
     }
 }

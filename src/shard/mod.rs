@@ -53,7 +53,7 @@ pub use placement::{LeaderPlan, Transfer, desired_leader};
 pub use plan::{Founder, InitPlan, PlanError, TOGETHER};
 pub use refusal::{ConfigRefusal, NothingOf};
 pub use routing::Routing;
-pub use settings::{Settings, SettingsChange};
+pub use settings::{Settings, SettingsChange, USER_PREFIX};
 pub use slot::bucket_of;
 pub use table::{
     GroupInfo, Helper, NodeInfo, Recovery, ReplicatedLimits, Table, TableError, TableStamp,

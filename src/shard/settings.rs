@@ -10,6 +10,8 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
 
+/// How the names of those begin that are users.
+pub const USER_PREFIX: &str = "user ";
 /// Bytes of all names and values: they are sent with each version of the table.
 pub(super) const SETTINGS_BYTES_MAX: usize = 1024 * 1024;
 
@@ -25,8 +27,8 @@ pub struct Settings {
 /// A change of them.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SettingsChange {
-    /// [`Settings::changed`] of those that it was worked out from. Others refuse it.
-    pub planned_on: TableVersion,
+    /// [`Settings::changed`] of those that it was worked out from, if it was. Others refuse it.
+    pub planned_on: Option<TableVersion>,
     /// For the history: without secrets.
     pub summary: String,
     /// New values; `None` takes one away.

@@ -108,4 +108,8 @@ fn a_node_that_has_missed_the_password_lets_nobody_in_without_it() {
     (1..=NODES).for_each(|node| lets_in_only_with_the_password(&cluster.plain(node)));
     let fourth = Newcomer::start(&cluster, 4);
     lets_in_only_with_the_password(&fourth.plain());
+    // The way back for who has lost it.
+    let reset = cluster.ctl(&["reset-default-user"]);
+    assert!(reset.status.success(), "{}", outside::text(&reset));
+    until("it is open again", || (fourth.client().line("GET k").text() == "v").then_some(()));
 }

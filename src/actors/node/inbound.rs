@@ -104,7 +104,7 @@ impl NodeInbound {
     fn pulse(&self, from: NodeId, pulse: &Pulse) {
         let (wall, now) = (self.shared.wall(), self.shared.mono());
         self.shared.peers.clocks.heard(from, pulse.clock, wall, now);
-        self.shared.policies.offered(pulse.table, now);
+        self.shared.policies.offered(from, pulse.table, now);
         self.shared.watch().heard(from, pulse, now);
     }
 

@@ -3,8 +3,9 @@
 use super::context::PortContext;
 use super::login::Login;
 use super::registry::Entry;
+use super::standing;
 use crate::actors::router::{Mode, Router};
-use crate::kv::acl::DEFAULT_USER;
+use crate::kv::acl::{DEFAULT_USER, Rights};
 use crate::net::resp::RespVersion;
 use crate::shard::Author;
 use std::sync::Arc;
@@ -33,6 +34,13 @@ impl Caller {
             DEFAULT_USER => Author::person("redis", from),
             name => Author::person(format_args!("redis:{name}"), from),
         }
+    }
+
+    /// Whether it may learn how many keys there are, and how large.
+    pub(super) fn tells_of_keys(&self) -> bool {
+        let is_known =
+            !self.login.is_on_probation() || standing::knows_users(&self.router.shared());
+        is_known && self.login.limits().is_none_or(Rights::sees_all)
     }
 
     /// How far its commands travel.

@@ -1,4 +1,4 @@
-//! What the Redis ports of a node do by the clock.
+//! What the Redis ports of a node do without being asked.
 
 use super::context::PortContext;
 use super::login::Login;
@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-/// Between two looks at the users and the other nodes.
+/// Between two looks at the other nodes.
 const STEP: Duration = Duration::from_millis(100);
 /// Between two questions for the changes of keys.
 const FOLLOW: Duration = Duration::from_millis(500);
@@ -23,23 +23,27 @@ const TRACKING_SHARE: u64 = 32;
 /// Runs for as long as the node does.
 pub(super) async fn run(port: Arc<PortContext>, shared: Arc<Shared>) {
     tokio::join!(
-        each_step(&port.registry, &shared),
+        watch_nodes(&shared),
+        watch_policy(&port.registry, &shared),
         each_second(&port, &shared),
         follow(&port.registry, &shared)
     );
 }
 
-async fn each_step(registry: &Registry, shared: &Shared) {
-    let (mut fit, mut seen) = (BTreeSet::new(), 0);
+async fn watch_nodes(shared: &Shared) {
+    let mut fit = BTreeSet::new();
     loop {
         sleep(STEP).await;
         sentinel::announce(shared, &mut fit);
-        let revision = shared.policies.revision();
-        if std::mem::replace(&mut seen, revision) != revision {
-            // Silent connections, too, find out whether they may stay.
-            registry.entries().iter().for_each(|entry| entry.ear.stir());
-            trim_tracked(shared, &shared.policies.current());
-        }
+    }
+}
+
+async fn watch_policy(registry: &Registry, shared: &Shared) {
+    loop {
+        shared.policies.changed.notified().await;
+        // Silent connections, too, find out whether they may stay.
+        registry.entries().iter().for_each(|entry| entry.ear.stir());
+        trim_tracked(shared, &shared.policies.current());
     }
 }
 

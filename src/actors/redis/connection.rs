@@ -331,6 +331,7 @@ impl Connection {
                     continue;
                 }
                 Ok(Parsed::Connection(ConnectionCommand::Exec)) => {
+                    self.caller.entry.set_last(last, self.caller.version);
                     self.exec(&mut batch, output).await?;
                 }
                 Ok(Parsed::Connection(ConnectionCommand::Watch(keys))) => {

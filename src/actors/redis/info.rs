@@ -100,7 +100,7 @@ fn cluster(caller: &Caller, out: &mut Lines) {
 }
 
 async fn keyspace(caller: &Caller, out: &mut Lines) {
-    if !sections::tells_of_keys(caller) {
+    if !caller.tells_of_keys() {
         return;
     }
     for (database, Census { keys, expires, average_ttl }) in

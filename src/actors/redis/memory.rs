@@ -13,7 +13,7 @@ pub(super) struct Memory {
     pub(super) limit: u64,
     /// Requests that are not whole, and replies that are not taken.
     pub(super) clients: u64,
-    /// Keys and values of the replicas here.
+    /// Keys and values of the replicas here; 0 for who may not know.
     pub(super) dataset: u64,
     keys: u64,
 }
@@ -23,7 +23,8 @@ impl Memory {
         let (shared, resident) = (caller.router.shared(), process::resident_bytes());
         // Linux counts it in KiB.
         let peak = getrusage(UsageWho::RUSAGE_SELF).map_or(0, |usage| usage.max_rss() * 1024);
-        let stats: Vec<_> = shared.boards().values().map(|board| board.stats()).collect();
+        let boards = if caller.tells_of_keys() { shared.boards() } else { Default::default() };
+        let stats: Vec<_> = boards.values().map(|board| board.stats()).collect();
         let buffers = caller.port.registry.entries().into_iter().flat_map(|entry| entry.buffers());
         Self {
             resident,

@@ -21,7 +21,11 @@ pub(super) fn run(caller: &Caller, command: &SentinelCommand) -> Result<Reply, R
     }
     let shared = caller.router.shared();
     let cut_off = || ReplyError::new("NOQUORUM", "this node reaches no majority: ask another one");
-    let routing = shared.routing().ok_or_else(cut_off)?;
+    let Some(routing) = shared.routing() else {
+        return (*command == SentinelCommand::Masters)
+            .then(|| Reply::Array(Vec::new()))
+            .ok_or_else(cut_off);
+    };
     let nodes = Nodes { table: routing.table(), fit: fit(&shared) };
     let master = nodes.master(&shared).ok_or_else(cut_off);
     let names = &caller.login.policy.tuning.master_names;
@@ -93,7 +97,11 @@ impl Nodes<'_> {
         let reaches = |group: GroupId| standing::reaches(shared, group);
         let serves =
             reaches(GroupId::CONFIG) || self.table.data_groups().all(|(group, _)| reaches(group));
-        self.fit.get(&shared.node).or(self.fit.first()).copied().filter(|_| serves)
+        self.fit
+            .get(&shared.node)
+            .or(self.fit.first())
+            .copied()
+            .filter(|_| serves && standing::knows_users(shared))
     }
 
     fn but(&self, one: NodeId) -> impl Iterator<Item = NodeId> {

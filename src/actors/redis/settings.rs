@@ -54,7 +54,7 @@ pub(super) async fn change(
         let Plan { summary, values } = plan(&Policy::of(&before))?;
         let count = values.len();
         let change = SettingsChange {
-            planned_on: before.changed,
+            planned_on: Some(before.changed),
             summary: format!("{summary:.512}"),
             values,
         };

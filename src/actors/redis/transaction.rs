@@ -1,6 +1,6 @@
 //! What a connection queues between MULTI and EXEC.
 
-use crate::kv::parse::{ClientCommand, ConnectionCommand, Parsed, Resolved, ServerCommand, Split};
+use crate::kv::parse::{ConnectionCommand, Parsed, Resolved, ServerCommand, Split};
 use crate::kv::{Command, News, Reply, ReplyError};
 use crate::limits;
 use bytes::Bytes;
@@ -45,7 +45,7 @@ pub(super) enum Later {
     /// It is sent on its way.
     News(News),
     Server(ServerCommand),
-    Client(ClientCommand),
+    Connection(ConnectionCommand),
 }
 
 /// What EXEC does.
@@ -183,9 +183,9 @@ impl Queue {
             }
             Parsed::Answer(reply) => Shape::Ready(reply),
             Parsed::Publish(news) => Shape::Later(Later::News(news)),
-            Parsed::Connection(ConnectionCommand::Client(command)) => {
-                Shape::Later(Later::Client(command))
-            }
+            Parsed::Connection(
+                command @ (ConnectionCommand::Client(_) | ConnectionCommand::Auth { .. }),
+            ) => Shape::Later(Later::Connection(command)),
             Parsed::Server(ServerCommand::Shutdown { .. })
             | Parsed::Across(..)
             | Parsed::Connection(_) => {

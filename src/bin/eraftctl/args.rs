@@ -159,6 +159,12 @@ pub(crate) enum Command {
     /// program are refused. A new cluster needs it not.
     #[command(verbatim_doc_comment)]
     Upgrade(Upgrade),
+    /// Lets you in again when the passwords of the Redis ports are lost.
+    ///
+    /// The user `default` becomes as in a new cluster: it may do everything, with each
+    /// node's --requirepass or, where there is none, WITHOUT A PASSWORD. Other users stay.
+    #[command(verbatim_doc_comment)]
+    ResetDefaultUser,
     /// Shows what the nodes log, or changes it until their next start.
     Log(Log),
     /// Breaks things on purpose; the nodes must run with --debug-commands.

@@ -15,6 +15,7 @@ mod bench;
 mod can_stop;
 mod cert;
 mod change;
+mod default_user;
 mod follow;
 mod global;
 mod helper;
@@ -125,6 +126,7 @@ fn changes_table(command: &Command) -> bool {
         | Command::Observer(_)
         | Command::Secretary(_)
         | Command::Replica(_)
+        | Command::ResetDefaultUser
         | Command::Upgrade(_) => true,
         Command::Status(_)
         | Command::Init(_)
@@ -195,6 +197,7 @@ async fn one(reach: &Reach, command: &Command) -> Result<Answer, Trouble> {
         Command::Rate(rate) => change::rate(reach, rate).await,
         Command::Node(node) => change::node(reach, node).await,
         Command::Group(group) => change::group(reach, group).await,
+        Command::ResetDefaultUser => default_user::reset(reach).await,
         Command::Upgrade(upgrade) => upgrade::run(reach, *upgrade).await,
         Command::Leader(Leader::Transfer { group, node }) => {
             leader::transfer(reach, *group, *node).await

@@ -131,9 +131,7 @@ pub(super) fn all_keys(found: Found, words: &[Bytes]) -> Option<(u8, Denial)> {
         ("sort" | "sort_ro", _) => return Some((READ, Denial::Sort(sort_option(words)?))),
         ("flushall" | "flushdb", _) => WRITE,
         ("monitor", _) | ("slowlog", "get") => READ,
-        ("dbsize" | "randomkey", _)
-        | ("memory", "stats")
-        | ("cluster", "countkeysinslot" | "getkeysinslot") => 0,
+        ("dbsize" | "randomkey", _) | ("cluster", "countkeysinslot" | "getkeysinslot") => 0,
         _ => return None,
     };
     Some((uses, Denial::AllKeys(found.full_name())))

@@ -196,7 +196,8 @@ impl Selector {
 fn check_name(is_allowed: bool, name: &str) -> Result<(), &'static str> {
     let is_category =
         name.strip_prefix('@').is_some_and(|it| category::by_name(it.as_bytes()) != 0);
-    if is_category || MISSING.contains(&name) || Found::by_full_name(name.as_bytes()).is_some() {
+    let is_missing = name.split('|').take(1).chain([name]).any(|name| MISSING.contains(&name));
+    if is_category || is_missing || Found::by_full_name(name.as_bytes()).is_some() {
         return Ok(());
     }
     let (command, first) = name.rsplit_once('|').filter(|_| is_allowed).ok_or(UNKNOWN)?;

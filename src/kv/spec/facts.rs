@@ -287,7 +287,8 @@ impl Spec {
 
     /// The flags' names.
     pub fn flag_names(&self) -> impl Iterator<Item = &'static str> {
-        let flags = self.flags;
+        let are_movable = self.keys.iter().any(|keys| keys.is_counted || keys.behind.is_some());
+        let flags = self.flags | if are_movable { flag::MOVABLE_KEYS } else { 0 };
         flag::NAMES.into_iter().filter(move |(bit, _)| flags & bit != 0).map(|(_, name)| name)
     }
 

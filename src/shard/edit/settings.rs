@@ -32,8 +32,8 @@ pub(super) fn change(table: &mut Table, change: &SettingsChange) -> Result<(), C
     if values == before.values {
         return Ok(());
     }
-    if change.planned_on != before.changed {
-        return Err(ConfigRefusal::Stale { planned_on: change.planned_on, newest: table.version });
+    if let Some(planned_on) = change.planned_on.filter(|planned| *planned != before.changed) {
+        return Err(ConfigRefusal::Stale { planned_on, newest: table.version });
     }
     if values.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>()
         > SETTINGS_BYTES_MAX
@@ -56,7 +56,7 @@ mod tests {
 
     fn set(planned_on: u64, value: &[u8]) -> ConfigCommand {
         let values = vec![("user a".to_owned(), Some(value.to_vec().into()))];
-        let planned_on = TableVersion(planned_on);
+        let planned_on = Some(TableVersion(planned_on));
         ConfigCommand::Configure(SettingsChange { planned_on, summary: "a".into(), values })
     }
 

@@ -67,13 +67,13 @@ fn row(request: &AdminRequest) -> [Verdict; 3] {
             | Change::ResumeMoves(_)
             | Change::CancelMoves(_)
             | Change::SetMoveRate(_)
+            | Change::Configure(_)
             | Change::PreferLeader { .. }         => [Yes,    NODE,       CLIENT],
             Change::Init(_)
             | Change::NodeAddress { .. }
             | Change::Recover { .. }
             | Change::AdoptDisk { .. }
             | Change::OwnerReport(_)
-            | Change::Configure(_)
             | Change::Raise(_)                    => [NOBODY, NOBODY,     NOBODY],
         },
     }
@@ -148,7 +148,7 @@ mod tests {
         ("OwnerReport", "...."),
         ("Raise", "...."),
         ("PreferLeader", "a..."),
-        ("Configure", "...."),
+        ("Configure", "a..."),
     ];
 
     /// The question of this number, all of whose fields are nothing; `None` if there is none.

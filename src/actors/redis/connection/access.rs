@@ -49,18 +49,20 @@ impl Connection {
         self.enrol();
     }
 
-    /// A node that does not know the users answers only what a health check asks.
+    /// A node that does not know the users answers only what health checks and clients in search of a node ask.
     pub(super) async fn wait_for_users(
         &mut self,
         found: Resolved,
         began: Instant,
     ) -> Result<(), ReplyError> {
         let is_harmless = found.spec().is(flag::NO_AUTH)
-            || matches!(found.command.id, Name::Ping | Name::Echo | Name::Info | Name::Command)
+            || matches!(
+                found.command.id,
+                Name::Ping | Name::Echo | Name::Info | Name::Command | Name::Sentinel
+            )
             || matches!(found.spec().name, "setinfo" | "setname");
         let patience = match found.command.id {
-            // Clients in Sentinel mode ask the next node.
-            Name::Ping | Name::Sentinel => Duration::ZERO,
+            Name::Ping => Duration::ZERO,
             _ if is_harmless => SHORT_PATIENCE,
             _ => REQUEST_TIMEOUT,
         };

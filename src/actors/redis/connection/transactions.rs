@@ -76,9 +76,7 @@ impl Connection {
                 self.follow_policy();
                 reply
             }
-            Later::Client(command) => {
-                self.connection(ConnectionCommand::Client(command)).await.unwrap_or(Reply::Nil)
-            }
+            Later::Connection(command) => self.connection(command).await.unwrap_or(Reply::Nil),
         }
     }
 

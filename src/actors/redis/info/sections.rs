@@ -3,9 +3,7 @@
 
 use crate::actors::redis::caller::Caller;
 use crate::actors::redis::memory::{Memory, human};
-use crate::actors::redis::standing;
 use crate::actors::redis::tallies::Counter;
-use crate::kv::acl::Rights;
 use crate::kv::{REDIS_VERSION, Topic};
 use nix::sys::resource::{UsageWho, getrusage};
 use std::fmt::{Display, Write};
@@ -35,13 +33,6 @@ impl Lines {
         self.add(name, bytes);
         self.add(&format!("{name}_human"), human(bytes));
     }
-}
-
-/// Whether the caller may learn how many keys there are, and how large.
-pub(super) fn tells_of_keys(caller: &Caller) -> bool {
-    let is_known =
-        !caller.login.is_on_probation() || standing::knows_users(&caller.router.shared());
-    is_known && caller.login.limits().is_none_or(Rights::sees_all)
 }
 
 pub(super) fn server(caller: &Caller, out: &mut Lines) {
@@ -91,9 +82,7 @@ pub(super) fn memory(caller: &Caller, out: &mut Lines) {
     out.bytes("used_memory_rss", memory.resident);
     out.bytes("used_memory_peak", memory.peak);
     out.add("used_memory_peak_perc", format!("{:.2}%", memory.percent_of_peak()));
-    if tells_of_keys(caller) {
-        out.add("used_memory_dataset", memory.dataset);
-    }
+    out.add("used_memory_dataset", memory.dataset);
     out.bytes("total_system_memory", memory.limit);
     // A script's memory goes with it.
     out.bytes("used_memory_lua", 0);
