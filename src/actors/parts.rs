@@ -8,9 +8,11 @@ use crate::actors::liveness::{Alarms, Health, LogPulse, Watch};
 use crate::actors::migrator::MoveReports;
 use crate::actors::ways::Ways;
 use crate::age::Ages;
+use crate::ids::GroupId;
 use crate::net::message::Answer;
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize};
-use std::sync::{Arc, Mutex, RwLock};
+use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -66,6 +68,17 @@ pub struct Requests {
     pub on_leases: AtomicBool,
     /// Units of reads that were. Written by the groups' actors.
     pub served_on_leases: AtomicU64,
+    /// On a helper node alone: units of reads of its own clients since it last looked, by group.
+    pub(super) reads: OnceLock<Mutex<BTreeMap<GroupId, u64>>>,
+}
+
+impl Requests {
+    /// A unit was sent that an observer of this group could answer.
+    pub(super) fn count_read(&self, group: GroupId) {
+        if let Some(Ok(mut reads)) = self.reads.get().map(Mutex::lock) {
+            *reads.entry(group).or_default() += 1;
+        }
+    }
 }
 
 /// Where leaders and buckets are that are not here.

@@ -5,7 +5,7 @@ use super::door::{Door, check_origin};
 use super::local::Local;
 use super::survey::Survey;
 use super::{change, events, overview, summary};
-use crate::ids::{Bucket, TableVersion};
+use crate::ids::{Bucket, GroupId, TableVersion};
 use crate::limits::BUCKETS;
 use crate::net::http::{Body, HTTP_CONNECTIONS_MAX, Site};
 use crate::net::message::{AdminRequest, AdminResponse};
@@ -68,6 +68,15 @@ impl Dashboard {
                 dashboard.answer(door, &request, from).await.unwrap_or_else(Refusal::response)
             })
         })
+    }
+
+    /// Of each group that has a leader: how many entries it has committed, and its size.
+    pub async fn commits_and_bytes(&self) -> Vec<(GroupId, u64, u64)> {
+        let survey = self.survey.clone();
+        let look = self.runtime.spawn(async move { survey.look().await }).await;
+        let groups = look.iter().flat_map(|look| &look.status.groups);
+        let led = groups.filter(|group| group.leader.is_some());
+        led.map(|group| (GroupId(group.id), group.commit, group.bytes)).collect()
     }
 
     async fn answer(&self, door: &Door, request: &Request<Bytes>, from: IpAddr) -> Answer {

@@ -168,7 +168,11 @@ pub fn text(document: &Document) -> String {
     }
     let draining = document.nodes.iter().filter(|node| node.draining);
     for node in draining {
-        text.push_str(&format!("\n  Node {} is being drained", node.id));
+        let helps = |group: &Group| {
+            group.observers.contains(&node.id) || group.secretaries.contains(&node.id)
+        };
+        let what = if document.groups.iter().any(helps) { "a helper" } else { "being drained" };
+        text.push_str(&format!("\n  Node {} is {what}", node.id));
     }
     text
 }

@@ -16,6 +16,7 @@ use crate::codec::{self, DecodeError};
 use crate::ids::{Epoch, Era, GroupId, NodeId, TableVersion};
 use crate::time::UnixMillis;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::fmt;
 
 /// Who asked for a change.
@@ -183,6 +184,13 @@ pub enum ConfigCommand {
     },
     /// Users or settings of the Redis ports change.
     Configure(SettingsChange),
+    /// A helper node says what it does from now on. It counts as drained, so it is never given a vote.
+    Help {
+        /// The node.
+        node: NodeId,
+        /// All groups that it helps, and how.
+        jobs: BTreeMap<GroupId, Helper>,
+    },
 }
 
 /// Where the replicas of a new group are to be.
@@ -233,6 +241,7 @@ impl ConfigCommand {
             | Self::OwnerReport(_)
             | Self::Raise(_)
             | Self::Configure(_)
+            | Self::Help { .. }
             | Self::PreferLeader { .. } => {}
         }
     }
@@ -248,6 +257,7 @@ impl ConfigCommand {
         match self {
             Self::PreferLeader { .. } => 2,
             Self::Configure(_) => SETTINGS_LEVEL,
+            Self::Help { .. } => 7,
             // `Raise` itself is only proposed where every node can read it.
             _ => 1,
         }
@@ -346,6 +356,10 @@ impl fmt::Display for ConfigCommand {
             Self::Raise(level) => write!(f, "upgrade: feature level {level}"),
             Self::PreferLeader { group, node } => write!(f, "{node} should lead {group}"),
             Self::Configure(change) => f.write_str(&change.summary),
+            Self::Help { node, jobs } => {
+                write!(f, "{node} is a helper")?;
+                jobs.iter().try_for_each(|(group, job)| write!(f, ", {job} of {group}"))
+            }
         }
     }
 }

@@ -25,12 +25,18 @@ pub(crate) struct Newcomer {
     certs: PathBuf,
     /// The node that it asks.
     asked: String,
+    flags: &'static [&'static str],
     pub(crate) child: Option<Child>,
 }
 
 impl Newcomer {
     /// With a certificate of the cluster's authority and an empty disk, running.
     pub(crate) fn start(nodes: &Nodes, id: u16) -> Self {
+        Self::start_with(nodes, id, &[])
+    }
+
+    /// The same, with more flags.
+    pub(crate) fn start_with(nodes: &Nodes, id: u16, flags: &'static [&'static str]) -> Self {
         let certs = nodes.folder.join("certs");
         if !certs.join(format!("node-{id}.pem")).exists() {
             let place = certs.to_str().expect("a plain name");
@@ -40,7 +46,7 @@ impl Newcomer {
         let folder = nodes.folder.join(format!("newcomer-{id}"));
         fs::create_dir_all(&folder).expect("a folder");
         let (ports, asked) = (port::dev(), nodes.plain(1));
-        let mut newcomer = Self { id, ports, folder, certs, asked, child: None };
+        let mut newcomer = Self { id, ports, folder, certs, asked, flags, child: None };
         newcomer.run();
         newcomer
     }
@@ -58,6 +64,7 @@ impl Newcomer {
             .arg(&self.certs)
             .args(["--quic", &address(self.ports.redis), "--redis", &address(self.ports.redis)])
             .args(["--http", &address(self.ports.http)])
+            .args(self.flags)
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a second handle"))
             .stderr(log)

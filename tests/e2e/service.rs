@@ -1,14 +1,15 @@
-//! A node as a service: what systemd is told, and its log.
+//! A node as a service: what systemd is told, its log, and machines that are taken back.
 
 use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
+use crate::newcomer::{LIMIT, Newcomer, ran, wait_for_table};
 use crate::web::until;
-use crate::{ctl, process};
+use crate::{ctl, gate, metrics, process};
 
 #[test]
 fn systemd_hears_of_start_life_and_stop() {
@@ -55,4 +56,46 @@ fn the_log_is_json_on_request_and_its_filter_changes_while_it_runs() {
     assert_eq!(line["message"], "an HTTP connection ended early");
     assert!(line["time"].is_string() && line["error"].is_string(), "{line}");
     until(filters, |all| all == "node 1: eraft::net::http=debug\nnode 2: info\nnode 3: info");
+}
+
+#[test]
+fn helpers_find_their_work_and_may_vanish() {
+    let cluster = Cluster::start_wide(gate::half(), 4, 4);
+    let [mut near, mut other] = [5, 6].map(|id| Newcomer::start_with(&cluster, id, &["--helper"]));
+    wait_for_table(&cluster, "no votes", |table| {
+        [4, 5].map(|place| &table["nodes"][place]["draining"]) == [true; 2]
+    });
+    let work = || {
+        let (mut writer, mut reader) = (cluster.client(1), near.client());
+        for _ in 0..50 {
+            writer.command(&["INCR", "n"]);
+            reader.command(&["GET", "n"]);
+        }
+        let group = ran(&cluster, &["query"])["groups"][1].take();
+        let relayed =
+            |node| metrics::samples(&cluster, node).remove("eraft_raft_relayed_peers{group=\"1\"}");
+        json!([
+            group["observers"],
+            group["secretaries"],
+            (1..=4).any(|node| relayed(node) > Some(0.0))
+        ])
+    };
+    until(work, |jobs| *jobs == json!([[5], [6], true]));
+    near.kill();
+    other.kill();
+    assert!(cluster.client(1).command(&["SET", "n", "alone"]).is_ok());
+    assert_eq!(cluster.status().group(1).voters, [1, 2, 3, 4]);
+}
+
+#[test]
+fn a_node_that_is_given_notice_empties_itself() {
+    let mut cluster = Cluster::start_wide(gate::half(), 4, 3);
+    let leaver = cluster.status().group(1).voters[0];
+    cluster.kill(leaver);
+    let node = cluster.revive_with(leaver, &[("ERAFT_NOTICE", "600")]);
+    cluster.wait_for_status("it is back", LIMIT, |status| status.alive(leaver));
+    process::signal(node, Signal::SIGTERM);
+    process::wait_until_gone(node, LIMIT);
+    let others: Vec<u16> = (1..=4).filter(|node| *node != leaver).collect();
+    assert!(cluster.status().groups.iter().all(|group| group.voters == others));
 }

@@ -4,6 +4,7 @@ use crate::ids::NodeId;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::time::Duration;
 
 /// See the module's first lines. Addresses to listen on are numeric; those told to others are
 /// `host:port` as others reach them.
@@ -25,6 +26,10 @@ pub struct NodeSettings {
     pub published: Option<Published>,
     /// Nodes of a running cluster, by their QUIC addresses, that are to take this node in if it belongs to none.
     pub join: Vec<String>,
+    /// It never votes, and finds work as an observer or a secretary.
+    pub helper: bool,
+    /// SIGTERM means that the machine is gone for good after this time.
+    pub notice: Option<Duration>,
     /// The password of the Redis ports.
     pub password: Option<String>,
     /// TLS on the Redis ports.

@@ -4,6 +4,7 @@ use super::address;
 use super::admin::{Admin, serve_routed};
 use super::birth::Birthplace;
 use super::certificates::{Renewal, acceptor};
+use super::elastic;
 use super::host::Host;
 use super::inbound::{NodeInbound, watch_gone};
 use super::join::join;
@@ -444,6 +445,8 @@ async fn serve(
     for port in ports {
         actix_rt::spawn(port.serve(router.clone()));
     }
+    let help = || actix_rt::spawn(elastic::help(admin, router.clone(), web.board.clone()));
+    let helping = settings.helper.then(help);
     web.serve(&shutdown);
     let [quic, redis, cluster, http] = &settings.announce;
     tracing::info!(%node, quic, redis, cluster, http, dir = %settings.data_dir.display(), "node is up");
@@ -460,6 +463,7 @@ async fn serve(
         _ = stopping.wait_for(|stop| *stop) => Ok("SHUTDOWN"),
         fatality = fatalities.recv() => Err(fatality.unwrap_or_default()),
     };
+    let is_notice = ended == Ok("SIGTERM");
     match ended {
         Ok(why) => tracing::info!("stopping: {why}"),
         Err(fatality) => {
@@ -470,6 +474,12 @@ async fn serve(
     }
     if let Some(systemd) = systemd {
         systemd.stopping();
+    }
+    if let Some(helping) = helping {
+        helping.abort();
+    }
+    if let (Some(notice), true) = (settings.notice, is_notice) {
+        elastic::leave(&shared, &router, notice).await;
     }
     stop::stop(&shared).await;
     shutdown.send_replace(true);

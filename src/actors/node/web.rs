@@ -21,6 +21,7 @@ pub(super) struct Web {
     http: HttpServer,
     dashboard: Option<HttpServer>,
     thread: Handle,
+    pub(super) board: Dashboard,
 }
 
 impl Web {
@@ -44,7 +45,7 @@ impl Web {
             let _there = thread.enter();
             dashboard = Some(HttpServer::bind_tls(given.listen, tls, site)?);
         }
-        Ok(Self { http, dashboard, thread })
+        Ok(Self { http, dashboard, thread, board })
     }
 
     /// Serves until the node stops. Probes are answered on the calling thread, so they notice if it hangs.

@@ -582,6 +582,9 @@ impl Inner {
         // Whoever waits does so where the group is led, and long replies are kept there.
         let stays = matches!(flight.work, Work::Await(_) | Work::Forget(_) | Work::Piece(_));
         let may_observe = flight.is_read && flight.observer != Observer::GaveUp && !stays;
+        if let (true, Some(group)) = (may_observe, group) {
+            self.shared.requests.count_read(group);
+        }
         let mut observer = flight.observer;
         let leader = group.and_then(|group| self.leader_for(group, flight));
         let way = group

@@ -165,6 +165,17 @@ pub(crate) struct Config {
     #[arg(long, env = "ERAFT_JOIN", value_name = "HOST:PORT,…", value_delimiter = ',')]
     #[serde(default, deserialize_with = "listed", skip_serializing_if = "Option::is_none")]
     pub(crate) join: Option<Vec<HostPort>>,
+    /// With --join: this node does not vote, and may vanish at any moment. It keeps copies of the groups that
+    /// its clients read most, and passes on the entries of busy groups with many replicas.
+    #[arg(long, env = "ERAFT_HELPER", num_args = 0..=1, default_missing_value = "true",
+          require_equals = true, action = ArgAction::Set, value_name = "BOOL")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) helper: Option<bool>,
+    /// SIGTERM means that this machine is taken away after so many seconds, 15 or more: the node has itself
+    /// drained before it stops. SIGINT and SHUTDOWN only stop it.
+    #[arg(long, env = "ERAFT_NOTICE", value_name = "SECONDS")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) notice: Option<u32>,
     /// Where to listen for Redis Cluster clients that cannot reach the nodes at the nodes' own
     /// addresses: from outside a container network, for example. They are sent to the addresses in
     /// --published.
@@ -216,6 +227,8 @@ macro_rules! each_setting {
             debug_commands,
             pid_file,
             join,
+            helper,
+            notice,
             redis_published,
             published,
             cluster

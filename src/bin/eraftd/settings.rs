@@ -11,6 +11,7 @@ use eraft::net::tls::Role;
 use eraft::shard::Address;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 /// Above the plain port by this much is the cluster port, unless another is given.
 pub(crate) const CLUSTER_PORT_ABOVE: u16 = 1000;
@@ -70,6 +71,10 @@ pub(crate) fn check(config: Config) -> Result<NodeSettings, Trouble> {
             return Err(missing("--cluster", what));
         }
     };
+    let helper = config.helper == Some(true);
+    if helper && join.is_empty() {
+        return Err(Trouble::new("--helper goes with --join: the founders of a cluster vote"));
+    }
     let own = if join.is_empty() { Some(own_entry(&cluster, node)?) } else { None };
 
     let redis_tls = match (config.redis_tls_cert, config.redis_tls_key, config.redis_tls_ca) {
@@ -130,6 +135,8 @@ pub(crate) fn check(config: Config) -> Result<NodeSettings, Trouble> {
         cluster: by_node(cluster),
         published,
         join,
+        helper,
+        notice: config.notice.map(notice).transpose()?,
         password,
         redis_tls,
         http_changes: config.http_changes == Some(true),
@@ -205,6 +212,13 @@ fn published(
         _ => Err(Trouble::new(
             "--redis-published and --published go together: where to listen, and where clients are sent",
         )),
+    }
+}
+
+fn notice(seconds: u32) -> Result<Duration, Trouble> {
+    match seconds {
+        15.. => Ok(Duration::from_secs(seconds.into())),
+        _ => Err(Trouble::new("--notice is 15 seconds or more: 10 are kept for the stop itself")),
     }
 }
 

@@ -112,15 +112,18 @@ function nodeRow(node) {
     const shown = state.overview.untold.includes(node.id) ? ["warn", "unknown"] : ["bad", "down"];
     return [name, badge(...shown, node.reason), ...Array(7).fill(null)];
   }
-  const trouble =
-    node.disk_low && "disk full" || node.disk_slow && "disk slow" || node.draining && "draining";
-  const held = state.groups.filter((group) => node.id in group.roles);
+  const roles = state.groups.flatMap((group) => group.roles[node.id] ?? []);
+  const held = roles.filter((role) => role !== "observer" && role !== "secretary");
+  const trouble = node.disk_low && "disk full" || node.disk_slow && "disk slow" ||
+    node.draining && held.length > 0 && "draining";
   const used = 1 - node.disk_free_bytes / node.disk_size_bytes;
   return [
     name,
     trouble ? badge("warn", trouble) : badge("good", `up ${duration(node.uptime_seconds)}`),
     node.obstacles.length ? badge("bad", "no", node.obstacles.join("\n")) : badge("good", "yes"),
-    [held.filter((group) => group.leader === node.id).length, h("small", ` of ${held.length}`)],
+    node.draining && held.length === 0
+      ? h("small", roles.length ? `helps ${plural(roles.length, "group")}` : "no vote")
+      : [held.filter((role) => role === "leader").length, h("small", ` of ${held.length}`)],
     [used >= 0 && bar(used, used > 0.9 ? "warn" : "info"), `${bytes(node.disk_free_bytes)} free`],
     h(node.sync_p99_micros > SYNC_SLOW_MICROS ? "span.warn" : "span", micros(node.sync_p99_micros)),
     whole(node.lag),

@@ -4,6 +4,7 @@ use crate::ids::{GroupId, NodeId};
 use crate::limits;
 use crate::shard::refusal::ConfigRefusal;
 use crate::shard::table::{Helper, Table};
+use std::collections::BTreeMap;
 
 /// A node should (not) help a group in this way.
 pub(super) fn set(
@@ -40,6 +41,18 @@ pub(super) fn set(
         }
         (true, Some(_)) | (false, _) => {}
     }
+    Ok(())
+}
+
+/// A drained node takes these jobs of its own accord, which nobody else could give it.
+pub(super) fn employ(
+    table: &mut Table,
+    node: NodeId,
+    jobs: &BTreeMap<GroupId, Helper>,
+) -> Result<(), ConfigRefusal> {
+    table.draining.remove(&node);
+    jobs.iter().try_for_each(|(group, job)| set(table, *group, node, *job, true))?;
+    table.draining.insert(node);
     Ok(())
 }
 

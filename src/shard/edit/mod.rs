@@ -77,6 +77,10 @@ impl Table {
             ConfigCommand::OwnerReport(claims) => buckets::report(&mut after, claims)?,
             ConfigCommand::Raise(level) => settings::raise(&mut after, *level),
             ConfigCommand::Configure(change) => settings::change(&mut after, change)?,
+            ConfigCommand::Help { node, jobs } => {
+                nodes::drain(&mut after, *node, false)?;
+                helpers::employ(&mut after, *node, jobs)?;
+            }
             ConfigCommand::PreferLeader { group, node } => {
                 groups::prefer_leader(&mut after, *group, *node)?;
             }

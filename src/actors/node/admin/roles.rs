@@ -74,6 +74,7 @@ fn row(request: &AdminRequest) -> [Verdict; 3] {
             | Change::Recover { .. }
             | Change::AdoptDisk { .. }
             | Change::OwnerReport(_)
+            | Change::Help { .. }
             | Change::Raise(_)                    => [NOBODY, NOBODY,     NOBODY],
         },
     }
@@ -149,6 +150,7 @@ mod tests {
         ("Raise", "...."),
         ("PreferLeader", "a..."),
         ("Configure", "a..."),
+        ("Help", "...."),
     ];
 
     /// The question of this number, all of whose fields are nothing; `None` if there is none.
