@@ -3,12 +3,14 @@
 
 pub mod count;
 pub mod document;
+pub mod goal;
 pub mod health;
 pub mod history;
 pub mod moves;
 pub mod number;
 pub mod plan;
 pub mod query;
+pub mod replica;
 pub mod said;
 pub mod status;
 pub mod stop;

@@ -109,6 +109,12 @@ impl Admin {
         }
     }
 
+    /// The peers that this node takes for dead.
+    pub(super) fn lost(&self) -> Vec<NodeId> {
+        let health = self.shared.health();
+        health.peers.keys().copied().filter(|peer| health.is_lost(*peer)).collect()
+    }
+
     fn log(&self, filter: Option<String>, by: &Author) -> AdminResponse {
         if let Some(filter) = filter {
             if let Err(why) = self.log_filter.set(&filter) {

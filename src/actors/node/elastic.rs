@@ -76,8 +76,7 @@ impl Watch {
         self.load.reads.note(reads, seconds);
         // The other half is for the log and for merging.
         self.load.room = (free_bytes(&admin.dir) + admin.meter.disk_bytes()) / 2;
-        let health = admin.shared.health();
-        self.load.lost = health.peers.keys().copied().filter(|one| health.is_lost(*one)).collect();
+        self.load.lost = admin.lost();
     }
 }
 

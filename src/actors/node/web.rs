@@ -84,8 +84,7 @@ impl Local for ThisNode {
     }
 
     fn lost(&self) -> Vec<NodeId> {
-        let health = self.admin.shared.health();
-        health.peers.keys().copied().filter(|peer| health.is_lost(*peer)).collect()
+        self.admin.lost()
     }
 
     fn leaders(&self) -> Vec<(GroupId, Option<NodeId>)> {

@@ -7,12 +7,13 @@
 use crate::answer::{Answer, Trouble, print, print_json};
 use crate::can_stop;
 use crate::reach::{Endpoint, Reach, newest, refused};
-use crate::wait::{self, Goal};
+use crate::wait;
 use crate::words::{Cancel, DrainNode, Group, How, Join, Leave, Move, Node, Plan, Rate};
 use eraft::client::Client;
 use eraft::ids::{GroupId, NodeId, TableVersion};
 use eraft::net::message::{AdminRequest, AdminResponse, NodeStatus};
 use eraft::report::count;
+use eraft::report::goal::Goal;
 use eraft::report::plan::Document;
 use eraft::shard::{ConfigCommand, ConfigRefusal, ConfigReply, NodeInfo, Pair};
 use serde_json::json;

@@ -42,10 +42,10 @@ mod words;
 use answer::{Answer, Trouble};
 use args::{Arguments, Command, Debug, Leader, Replica};
 use clap::Parser;
+use eraft::report::replica::Wished;
 use eraft::shard::Helper;
 use follow::Address;
 use reach::Reach;
-use replica::Wished;
 use std::process::ExitCode;
 use std::time::Duration;
 use tokio::time::timeout;
@@ -236,7 +236,8 @@ mod tests {
     use clap::CommandFactory;
 
     /// A line for each word that has `--wait`.
-    const WAITING_WORDS: [&str; 9] = [
+    const WAITING_WORDS: [&str; 10] = [
+        "init",
         "join 3",
         "leave 3",
         "move 0-5 3",

@@ -3,10 +3,9 @@
 
 use crate::answer::{Answer, Trouble, print, print_json};
 use crate::change::{self, Sent};
-use crate::reach::{Reach, Said, newest, refused};
+use crate::reach::{Reach, newest, refused};
 use crate::wait::everyone;
-use eraft::ids::{GroupId, NodeId};
-use eraft::net::message::GroupStatus;
+use eraft::report::replica::{Wished, is_so};
 use eraft::shard::ConfigCommand;
 use serde_json::json;
 use std::time::Duration;
@@ -14,17 +13,6 @@ use tokio::time::{Instant, sleep};
 
 /// Between two looks at how far it is.
 const LOOK: Duration = Duration::from_millis(100);
-
-/// What is wished.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Wished {
-    pub(crate) group: GroupId,
-    pub(crate) node: NodeId,
-    /// A replica there, or none.
-    pub(crate) wanted: bool,
-    /// Until it is so.
-    pub(crate) wait: bool,
-}
 
 /// Asks, and prints.
 pub(crate) async fn run(reach: &Reach, wished: Wished) -> Result<Answer, Trouble> {
@@ -88,54 +76,4 @@ pub(crate) async fn run(reach: &Reach, wished: Wished) -> Result<Answer, Trouble
         print(text)?;
     }
     Ok(Answer::Yes)
-}
-
-/// Whether it is as wished: by the leader's word, and a replica that is to go is gone.
-fn is_so(said: &[Said], wished: Wished) -> bool {
-    let of_group = |status: &[GroupStatus]| -> Option<GroupStatus> {
-        status.iter().find(|one| one.group == wished.group).cloned()
-    };
-    let answered = said.iter().filter_map(|(_, status)| status.as_ref().ok());
-    let replicas: Vec<(NodeId, GroupStatus)> =
-        answered.filter_map(|status| Some((status.node, of_group(&status.groups)?))).collect();
-    let leading = replicas.iter().filter(|(_, one)| one.role == "leader");
-    let Some((_, leader)) = leading.max_by_key(|(_, one)| one.term) else { return false };
-    let votes = leader.voters.contains(&wished.node);
-    let belongs = votes || leader.learners.contains(&wished.node);
-    match wished.wanted {
-        true => votes,
-        false => !belongs && !replicas.iter().any(|(node, _)| *node == wished.node),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::reach::Endpoint;
-    use crate::status::tests::node_with;
-
-    fn said(node: u32, role: &str, voters: &[u32], learners: &[u32]) -> Said {
-        let nodes = |ids: &[u32]| ids.iter().copied().map(NodeId).collect();
-        let group = GroupStatus {
-            group: GroupId(1),
-            role: role.into(),
-            voters: nodes(voters),
-            learners: nodes(learners),
-            ..GroupStatus::default()
-        };
-        (Endpoint { address: String::new(), node: None }, Ok(node_with(node, group)))
-    }
-
-    #[test]
-    fn the_leaders_word_counts_and_what_goes_must_be_gone() {
-        let wished = |wanted| Wished { group: GroupId(1), node: NodeId(3), wanted, wait: true };
-        let learner = [said(1, "leader", &[1, 2], &[3]), said(3, "learner", &[1, 2, 3], &[])];
-        assert!(!is_so(&learner, wished(true)) && !is_so(&learner, wished(false)));
-        let voter = [said(1, "leader", &[1, 2, 3], &[])];
-        assert!(is_so(&voter, wished(true)) && !is_so(&voter, wished(false)));
-        let removed = [said(1, "leader", &[1, 2], &[]), said(3, "joining", &[1, 2], &[])];
-        assert!(!is_so(&removed, wished(false)));
-        assert!(is_so(&removed[..1], wished(false)));
-        assert!(!is_so(&removed[1..], wished(false)), "nobody leads");
-    }
 }

@@ -432,4 +432,33 @@ mod tests {
             refused(|config| config.http = host_port("no-such-host.invalid:1")).contains("--http")
         );
     }
+
+    fn of_founders(more: &str) -> Result<NodeSettings, Trouble> {
+        let text = format!("data-dir = 'd'\ncerts = 'c'\ncluster = '1=a:1,2=b:1'\n{more}");
+        check(toml::from_str::<Config>(&text).unwrap().with_defaults())
+    }
+
+    #[test]
+    fn a_pod_founds_or_joins_by_its_number() {
+        let [founder, late] =
+            [1, 2].map(|number| of_founders(&format!("pod-name = 'my-db-{number}'")).unwrap());
+        assert_eq!((founder.node, founder.cluster.len(), founder.join.len()), (NodeId(2), 2, 0));
+        assert_eq!((late.node, late.cluster.len(), late.join.len()), (NodeId(3), 0, 2));
+        for name in ["db", "db-", "db-4294967295"] {
+            assert!(of_founders(&format!("pod-name = '{name}'")).is_err(), "{name}");
+        }
+    }
+
+    #[test]
+    fn a_weak_login_a_founding_helper_and_a_short_notice_are_refused() {
+        for (more, words) in [
+            ("dashboard = '127.0.0.1:1'", "needs a login"),
+            ("dashboard = '127.0.0.1:1'\ndashboard-password = 'short'", "12 characters"),
+            ("helper = true", "goes with --join"),
+            ("notice = 14", "15 seconds"),
+        ] {
+            let why = of_founders(&format!("node-id = 1\n{more}")).unwrap_err().to_string();
+            assert!(why.contains(words), "{why}");
+        }
+    }
 }
