@@ -100,7 +100,7 @@ pub fn no_library() -> ReplyError {
 /// All libraries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Libraries {
-    /// Counts changes; 0: there never was one.
+    /// Grows with each change; 0: there never was one.
     pub(in crate::kv) version: u64,
     pub(in crate::kv) by_name: BTreeMap<Bytes, Library>,
 }

@@ -92,7 +92,8 @@ impl Machine {
             reads => return self.tell_functions(reads),
         }
         if next != self.functions.libraries {
-            next.version = next.version.saturating_add(1);
+            // By the time, so that it is the newest also if this group lost entries in a recovery.
+            next.version = next.version.saturating_add(1).max(self.meta.time.0);
             self.adopt(rows, next);
         }
         Ok(reply)

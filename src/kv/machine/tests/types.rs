@@ -239,3 +239,15 @@ fn any_words_on_any_keys_are_answered() {
     (0..5).for_each(|_| replica.tick(1));
     replica.check_parts();
 }
+
+#[test]
+fn sort_stores_under_no_key_that_it_has_not_announced() {
+    let mut replica = Replica::new();
+    let mut entry = EntryBuilder::new(UnixMillis(replica.time)).of_level(7);
+    for line in ["RPUSH l 1", "SORT l STORE a STORE b", "SORT l GET store STORE b"] {
+        entry.push(&words(line), None);
+    }
+    let replies = replica.apply(&entry.finish());
+    assert!(matches!(replies[..], [_, Reply::Error(_), Reply::Error(_)]), "{replies:?}");
+    assert_eq!(replica.machine.stats().keys, 1);
+}
