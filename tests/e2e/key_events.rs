@@ -47,6 +47,8 @@ fn heard(nodes: &[String], commands: &[Vec<String>]) -> Vec<String> {
     let messages = std::iter::repeat_with(|| listener.read().expect("an event"));
     let events = messages
         .map(|message| format!("{} {}", message.items()[2].text(), message.items()[3].text()));
+    // A consumer is made when it first asks, as in Redis 7.2; in 7.0 when it first gets something.
+    let events = events.filter(|event| !event.contains("consumer"));
     events.take_while(|event| event != "__keyevent@5__:expired last").collect()
 }
 
@@ -56,7 +58,10 @@ fn random_commands_have_the_events_that_they_have_in_redis() {
     let cluster = Cluster::start_plain(gate::half());
     let mut chance = Chance::new(4, 0);
     let next = |at| if at % 200 == 0 { vec!["FLUSHALL".to_owned()] } else { command(&mut chance) };
-    let commands: Vec<_> = (0..10_000).map(next).collect();
+    // Redis has no event for a string that grew for a BITFIELD which then failed.
+    let differs = |word: &String| word == "FAIL";
+    let commands: Vec<_> =
+        (0..10_000).map(next).filter(|words| !words.iter().any(differs)).collect();
     let theirs = heard(std::slice::from_ref(&redis.address), &commands);
     let ours = heard(&[1, 2, 3].map(|node| cluster.plain(node)), &commands);
     assert!(theirs.len() > 2_000, "{} events", theirs.len());
