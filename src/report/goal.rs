@@ -88,17 +88,6 @@ mod tests {
     }
 
     #[test]
-    fn who_is_named_is_asked_once_and_the_others_too() {
-        let at = |address: &str, node: Option<u32>| Endpoint {
-            address: address.into(),
-            node: node.map(NodeId),
-        };
-        let named = [at("h2:1", None), at("elsewhere:1", Some(3))];
-        let all = everyone(&named, &cluster());
-        assert_eq!(all, [named[0].clone(), named[1].clone(), at("h1:1", Some(1))]);
-    }
-
-    #[test]
     fn a_join_is_done_when_its_buckets_have_come() {
         let before = cluster();
         let after = before.after(&join(3)).unwrap();

@@ -2,9 +2,9 @@
 
 use crate::answer::{Answer, Trouble, print, print_json};
 use crate::reach::{Reach, Said, newest};
-use crate::wait::everyone;
 use eraft::ids::{GroupId, NodeId};
 use eraft::net::message::{AdminRequest, AdminResponse, NodeStatus};
+use eraft::report::said::everyone;
 use eraft::shard::Table;
 use serde_json::json;
 use std::time::Duration;

@@ -4,8 +4,8 @@
 use crate::answer::{Answer, Trouble, print, print_json};
 use crate::change::{self, Sent};
 use crate::reach::{Reach, newest, refused};
-use crate::wait::everyone;
 use eraft::report::replica::{Wished, is_so};
+use eraft::report::said::everyone;
 use eraft::shard::ConfigCommand;
 use serde_json::json;
 use std::time::Duration;

@@ -3,10 +3,10 @@
 use crate::answer::{Answer, Trouble, print, print_json};
 use crate::leader::leader;
 use crate::reach::{Reach, newest, refused};
-use crate::wait::everyone;
 use crate::words::Upgrade;
 use eraft::ids::GroupId;
 use eraft::net::message::{AdminRequest, AdminResponse};
+use eraft::report::said::everyone;
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

@@ -104,18 +104,6 @@ pub(crate) async fn held(
     Ok(groups.into_iter().collect())
 }
 
-/// The nodes that were named, and the others that the table knows.
-pub(crate) fn everyone(named: &[Endpoint], table: &Table) -> Vec<Endpoint> {
-    let known = table.nodes.iter();
-    let known =
-        known.map(|(node, info)| Endpoint { address: info.quic.clone(), node: Some(*node) });
-    let is_named = |one: &Endpoint| {
-        named.iter().any(|named| named.node == one.node || named.address == one.address)
-    };
-    let others = known.filter(|one| !is_named(one));
-    named.iter().cloned().chain(others).collect()
-}
-
 /// All nodes of the table.
 pub(crate) async fn statuses(reach: &Reach, table: &Table) -> Vec<Said> {
     let nodes = table.nodes.iter();
