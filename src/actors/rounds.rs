@@ -61,8 +61,9 @@ impl Round {
 
     /// What they say, as far as they do so in time.
     pub(crate) async fn finish(mut self) -> Vec<Tally> {
+        let is_among_ports = self.own.is_none();
         let mut all: Vec<_> = self.own.take().into_iter().collect();
-        if all.is_empty() {
+        if is_among_ports {
             // A node that was slow once is still waited for.
             let health = self.shared.health();
             self.missing.retain(|peer| !health.is_lost(*peer));

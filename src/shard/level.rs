@@ -13,7 +13,7 @@
 //! | 4 | `Command::Eval`, `Script`, `Whole`, `Move`, `DbSizes`, `RandomKeyOf`, `FlushDatabase`; keys of databases above 0; streams, SORT, commands that wait; long texts in parts; `Reply::Published`, `Lists`; `Work::Await`, `Forget`; `PeerMessage::Ask`, `Tell` |
 //! | 5 | replies of any size: `Command::Within`, `Work::Piece`; limits of what sets have together; `Command::Compare` |
 //! | 6 | DUMP, RESTORE; backups: `Command::Save`, `Work::Hold` |
-//! | 7 | the rest of Redis' commands; `ConfigCommand::Help`; `AdminRequest::Vitals`, `Samples` between nodes; users and settings: `ConfigCommand::Configure`, `ConfigQuery::WithSettings`, tables with settings; `PeerMessage::Ports` |
+//! | 7 | bitmaps, HyperLogLog, geo, fields that expire; `Command::Call`, `Limited`, `ScriptCommand::Function`, `Item::Functions`; entries of version 5; `ConfigCommand::Help`; `AdminRequest::Vitals`, `Samples` between nodes; users and settings: `ConfigCommand::Configure`, `ConfigQuery::WithSettings`, tables with settings; `PeerMessage::Ports` |
 
 /// The newest level that this program knows.
 pub const LEVEL_NEWEST: u32 = 7;

@@ -58,6 +58,8 @@ fn what_clients_do_is_counted_and_shown_without_passwords() {
         assert!(seen.ends_with(shown), "{seen}");
     }
     says(&mut client, "SLOWLOG GET 1", r#"["AUTH", "(redacted)", "(redacted)"]"#);
+    // Counting the keys for INFO is no hit.
+    says(&mut client, "INFO keyspace", "keys=1");
     let info = client.line("INFO everything").text();
     let counts = [
         "keyspace_hits:2",
@@ -70,8 +72,6 @@ fn what_clients_do_is_counted_and_shown_without_passwords() {
     assert!(counts.iter().all(|count| info.contains(count)), "{info}");
     says(&mut client, "LATENCY HISTOGRAM set", r#"["set", ["calls", :1"#);
     says(&mut client, "CONFIG RESETSTAT", "+OK");
-    // Counting the keys for INFO is no hit.
-    client.line("INFO keyspace");
     let info = client.line("INFO everything").text();
     assert!(
         info.contains("keyspace_hits:0") && !counts.iter().any(|count| info.contains(count)),

@@ -9,6 +9,7 @@ use crate::actors::redis::registry::Unblocked;
 use crate::kv::parse::resolve;
 use crate::kv::{Command, Reply, ReplyError, Words};
 use crate::net::message::Outcome;
+use crate::time::UnixMillis;
 use bytes::Bytes;
 use std::io;
 use std::time::{Duration, Instant};
@@ -19,6 +20,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 const AHEAD_BYTES_MAX: usize = 1024 * 1024;
 /// Before it is asked again after an error.
 const PAUSE: Duration = Duration::from_millis(100);
+/// A clock that is so near to what most nodes take for the time is right, milliseconds.
+const CLOCK_NOISE_MILLIS: u64 = 250;
 
 impl Connection {
     /// Carries out a command that waits, within its time.
@@ -30,7 +33,7 @@ impl Connection {
         inlet: &mut Inlet,
         output: &mut Output<'_, S>,
     ) -> io::Result<Reply> {
-        let (began, since) = (Instant::now(), self.caller.router.clock());
+        let (began, since) = (Instant::now(), self.arrival());
         if let Some(trouble) = self.begin_now(batch, &mut words, output).await? {
             return Ok(trouble.into());
         }
@@ -101,6 +104,13 @@ impl Connection {
                 }
             };
         }
+    }
+
+    /// The time by which those who wait are ordered. What is known of other clocks is late by the way that it came,
+    /// differently at each node, so the own clock is better unless it is wrong.
+    fn arrival(&self) -> UnixMillis {
+        let (own, common) = (self.shared.wall(), self.caller.router.clock());
+        if own.0.abs_diff(common.0) <= CLOCK_NOISE_MILLIS { own } else { common }
     }
 
     /// `XREAD … $` wants what comes from now on. It is sent more than once, so it has to say from where on that is.
