@@ -96,7 +96,9 @@ impl Value {
     pub(in crate::kv) fn text<'a>(&'a self, nodes: &'a dyn Nodes) -> Option<Text<'a>> {
         match self {
             Self::Text(text) => Some(Text::Whole(text)),
-            Self::Collection(held) => (held.kind() == Kind::Text).then(|| Text::Parts(held, nodes)),
+            Self::Collection(held) => {
+                (held.kind() == Kind::Text).then_some(Text::Parts(held, nodes))
+            }
         }
     }
 }
