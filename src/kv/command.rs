@@ -345,6 +345,8 @@ pub enum Describe {
     IdleTime,
     /// OBJECT FREQ.
     Frequency,
+    /// As PTTL, for INFO: it counts as no hit.
+    MillisLeft,
 }
 
 /// Where each command has its keys, for those who read them and for those who change them.

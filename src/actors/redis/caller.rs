@@ -40,7 +40,7 @@ impl Caller {
     pub(super) fn tells_of_keys(&self) -> bool {
         let is_known =
             !self.login.is_on_probation() || standing::knows_users(&self.router.shared());
-        is_known && self.login.limits().is_none_or(Rights::sees_all)
+        is_known && self.login.is_in() && self.login.limits().is_none_or(Rights::sees_all)
     }
 
     /// How far its commands travel.

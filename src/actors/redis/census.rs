@@ -23,8 +23,10 @@ pub(super) fn judge(total: u64, answers: &[Reply]) -> Census {
         Reply::Integer(left) => u64::try_from(*left).ok(),
         _ => None,
     };
-    // -2: it has gone meanwhile.
-    let there = answers.iter().filter(|reply| **reply != Reply::Integer(-2)).count() as u64;
+    // -2 or nil: it has gone meanwhile.
+    let there =
+        answers.iter().filter(|reply| !matches!(reply, Reply::Integer(-2) | Reply::Nil)).count()
+            as u64;
     let left: Vec<u64> = answers.iter().filter_map(left).collect();
     let expiring = left.len() as u64;
     let sum = left.iter().fold(0, |sum: u64, left| sum.saturating_add(*left));

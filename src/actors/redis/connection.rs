@@ -2,6 +2,7 @@
 
 mod access;
 mod admission;
+mod commands;
 mod databases;
 mod itself;
 mod listening;
@@ -15,20 +16,19 @@ use super::caller::Caller;
 use super::held::Held;
 use super::output::Output;
 use super::silence::Silence;
-use super::tallies::Counter;
 use super::transaction::Transaction;
 use super::turn::{Turn, ValueSize};
-use super::{cluster, keyspace, server, together};
+use super::{cluster, together};
 use crate::actors::doors::Guest;
 use crate::actors::rounds::Round;
 use crate::actors::router::Mode;
 use crate::actors::shared::Shared;
-use crate::kv::parse::{ConnectionCommand, Parsed, Resolved, ServerCommand, parse, resolve};
-use crate::kv::spec::{Name, flag, lookup, lookup_subcommand};
-use crate::kv::{Command, Question, Reply, ReplyError, Words};
+use crate::kv::parse::Resolved;
+use crate::kv::spec::{Name, flag};
+use crate::kv::{Command, Reply, ReplyError, Words};
 use crate::limits;
 use crate::net::resp::{Decoder, ProtocolError, Request, RespVersion};
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use listening::Listening;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -53,15 +53,6 @@ struct Batch {
     pending: Vec<Pending>,
     /// Those whose replies may be of any size, by their places.
     long: Vec<(usize, Words)>,
-}
-
-impl Batch {
-    /// A command that was answered by messages is only counted.
-    fn confirmed(&mut self, found: Option<Resolved>, request: Request) {
-        self.turn.ready(Reply::Ok);
-        let version = RespVersion::Resp2;
-        self.pending.push(Pending { found, version, is_shown: false, is_rejected: false, request });
-    }
 }
 
 /// A command that is to be answered.
@@ -246,143 +237,6 @@ impl Connection {
         taken
     }
 
-    async fn run<S: AsyncRead + AsyncWrite + Unpin>(
-        &mut self,
-        requests: Vec<Request>,
-        inlet: &mut Inlet,
-        output: &mut Output<'_, S>,
-    ) -> std::io::Result<()> {
-        Counter::Commands.add(requests.len());
-        let mut batch = Batch {
-            start: Instant::now(),
-            turn: Turn::new(&self.value_size),
-            rounds: Vec::new(),
-            pending: Vec::with_capacity(requests.len()),
-            long: Vec::new(),
-        };
-        let mut last = None;
-        for request in requests {
-            if batch.turn.is_full() {
-                self.flush(&mut batch, output).await?;
-            }
-            let words = &request.arguments;
-            let resolved = resolve(words);
-            let found = resolved.as_ref().ok().copied().or_else(|| misused(words));
-            last = found;
-            let admitted = match resolved {
-                Ok(found) => self.admit(found, words, &mut batch, output).await?.map(|()| found),
-                Err(error) => Err(error),
-            };
-            let is_rejected = admitted.is_err();
-            let parsed = admitted.and_then(|found| self.place(parse(found, words)?));
-            let is_message =
-                matches!(parsed, Ok(Parsed::Publish(_))) && !self.transaction.is_open();
-            // Messages and other commands do not overtake each other.
-            if is_message != (batch.rounds.len() == batch.pending.len()) {
-                self.flush(&mut batch, output).await?;
-            }
-            let mut has_reply = true;
-            if self.transaction.is_open()
-                && (is_rejected || !found.is_some_and(ends_or_stands_in_a_queue))
-            {
-                let reply = self.queue(parsed);
-                self.transaction.remember(found, words);
-                batch.turn.ready(reply);
-                let (version, is_shown) = (self.caller.version, self.silence.answers());
-                batch.pending.push(Pending { found, version, is_shown, is_rejected, request });
-                continue;
-            }
-            if let Some(found) = found.filter(|_| parsed.is_ok()) {
-                self.track(found, words);
-                self.audit(found);
-            }
-            let is_ping = found.is_some_and(|found| found.command.id == Name::Ping);
-            match parsed {
-                Ok(Parsed::Data(Command::Words(words))) if words.patience().is_some() => {
-                    let reply =
-                        self.wait(&mut batch, words, &request.arguments, inlet, output).await?;
-                    // To wait is not to be slow.
-                    batch.start = Instant::now();
-                    batch.turn.ready(reply);
-                }
-                Ok(Parsed::Data(command)) => self.data(&mut batch, command, output).await?,
-                Ok(Parsed::Split(split)) => self.split(&mut batch, split, output).await?,
-                Ok(Parsed::Answer(reply)) if is_ping && self.is_deaf_to_commands() => {
-                    let text = if let Reply::Bulk(text) = reply { text } else { Bytes::new() };
-                    batch.turn.ready(Reply::Array(vec![Reply::text("pong"), Reply::Bulk(text)]));
-                }
-                Ok(Parsed::Answer(reply)) => batch.turn.ready(reply),
-                Ok(Parsed::Across(..)) => unreachable!("it has been placed"),
-                Err(error) => batch.turn.ready(error.into()),
-                Ok(Parsed::Publish(news)) => {
-                    let shared = self.caller.router.shared();
-                    batch.rounds.push(Round::begin(&shared, Question::Publish(news)));
-                }
-                Ok(Parsed::Connection(ConnectionCommand::Listen(topic, names))) => {
-                    self.flush(&mut batch, output).await?;
-                    self.listen(topic, names, output).await?;
-                    batch.confirmed(found, request);
-                    continue;
-                }
-                Ok(Parsed::Connection(ConnectionCommand::Leave(topic, names))) => {
-                    self.flush(&mut batch, output).await?;
-                    self.leave(topic, names, output).await?;
-                    batch.confirmed(found, request);
-                    continue;
-                }
-                Ok(Parsed::Connection(ConnectionCommand::Exec)) => {
-                    self.caller.entry.set_last(last, self.caller.version);
-                    self.exec(&mut batch, output).await?;
-                }
-                Ok(Parsed::Connection(ConnectionCommand::Watch(keys))) => {
-                    self.watch(&mut batch, keys, output).await?;
-                }
-                Ok(Parsed::Connection(command)) => {
-                    // CLIENT LIST shows itself.
-                    self.caller.entry.set_last(last, self.caller.version);
-                    let reply = self.connection(command).await;
-                    has_reply = reply.is_some();
-                    batch.turn.ready(reply.unwrap_or(Reply::Ok));
-                }
-                // What concerns more than its own keys waits for what came before it.
-                Ok(Parsed::Cluster(command)) => {
-                    self.flush(&mut batch, output).await?;
-                    batch.turn.ready(keyspace::run(&self.caller, command).await);
-                }
-                Ok(Parsed::Script(command)) => {
-                    self.flush(&mut batch, output).await?;
-                    let known = self.check(&Command::Script(command.clone())).await;
-                    batch.turn.ready(match known {
-                        Ok(()) => keyspace::script(&self.caller, command).await,
-                        Err(error) => error.into(),
-                    });
-                }
-                Ok(Parsed::Server(ServerCommand::Shutdown { abort: false })) => {
-                    self.flush(&mut batch, output).await?;
-                    self.caller.port.shutdown();
-                    // As in Redis, the client is told nothing and sees the connection close.
-                    self.closing = true;
-                    return Ok(());
-                }
-                Ok(Parsed::Server(command)) => {
-                    self.flush(&mut batch, output).await?;
-                    batch.turn.ready(Box::pin(server::run(&self.caller, command)).await);
-                    self.follow_policy();
-                }
-            }
-            let (version, is_shown) = (self.caller.version, self.silence.answers() && has_reply);
-            batch.pending.push(Pending { found, version, is_shown, is_rejected, request });
-            if self.closing {
-                break;
-            }
-        }
-        self.caller.entry.change(|about| {
-            (about.last_command, about.version) = (last, self.caller.version);
-            about.queued = self.transaction.is_open().then(|| self.transaction.queued().len());
-        });
-        self.flush(&mut batch, output).await
-    }
-
     async fn data<S: AsyncRead + AsyncWrite + Unpin>(
         &mut self,
         batch: &mut Batch,
@@ -505,21 +359,6 @@ impl Drop for Connection {
     fn drop(&mut self) {
         self.stop_listening();
     }
-}
-
-/// The command that was given a wrong number of arguments.
-fn misused(words: &[Bytes]) -> Option<Resolved> {
-    let command = lookup(words.first()?)?;
-    Some(Resolved {
-        command,
-        subcommand: words.get(1).and_then(|word| lookup_subcommand(command, word)),
-    })
-}
-
-/// Whether a command is carried out at once although others are being queued.
-fn ends_or_stands_in_a_queue(found: Resolved) -> bool {
-    use Name::{Discard, Exec, Multi, Quit, Reset, Watch};
-    matches!(found.command.id, Discard | Exec | Multi | Quit | Reset | Watch)
 }
 
 /// What became of waiting for a client.

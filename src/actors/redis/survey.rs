@@ -10,7 +10,7 @@ use super::keyspace;
 use crate::actors::router::{Mode, Target};
 use crate::database::stored;
 use crate::ids::GroupId;
-use crate::kv::{Command, Reply, TtlUnit};
+use crate::kv::{Command, Describe, Reply, TtlUnit};
 use crate::net::message::{Ask, Outcome, Work};
 use crate::shard::bucket_of;
 use bytes::Bytes;
@@ -75,9 +75,15 @@ async fn count_expiring(
     for key in keys {
         let group = caller.router.group_of(bucket_of(&key))?;
         let key = stored(database, &key);
-        questions.entry(group).or_default().push(Command::Ttl { key, unit: TtlUnit::MillisLeft });
+        questions.entry(group).or_default().push(time_left(key, caller.router.level()));
     }
     Some(judge(total, &ask(caller, questions).await?))
+}
+
+/// Asks so that it counts as no hit, where the cluster can.
+fn time_left(key: Bytes, level: u32) -> Command {
+    let quiet = Command::Describe { key: key.clone(), what: Describe::MillisLeft };
+    if quiet.is_known(level) { quiet } else { Command::Ttl { key, unit: TtlUnit::MillisLeft } }
 }
 
 /// Keys drawn by lot, from each group as many as its share.

@@ -85,7 +85,7 @@ struct Tally {
 }
 
 impl Tally {
-    fn new() -> Arc<Self> {
+    fn with_buckets() -> Arc<Self> {
         Arc::new(Self {
             buckets: (0..BUCKETS).map(|_| AtomicU64::new(0)).collect(),
             ..Self::default()
@@ -137,9 +137,9 @@ pub(super) fn count(command: Option<Resolved>, took: Duration, end: End, tracks_
         let row = command.map_or(std::ptr::null(), |found| std::ptr::from_ref(found.spec()));
         let (histogram, tally) = known.entry(row).or_insert_with(|| {
             let listed = |found: Resolved| {
-                locked(&ALL).entry(found.full_name()).or_insert_with(Tally::new).clone()
+                locked(&ALL).entry(found.full_name()).or_insert_with(Tally::with_buckets).clone()
             };
-            (metrics::command(name), command.map_or_else(Tally::new, listed))
+            (metrics::command(name), command.map_or_else(Tally::with_buckets, listed))
         });
         histogram.record(took.as_secs_f64());
         if end == End::Rejected {

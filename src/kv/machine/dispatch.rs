@@ -171,7 +171,7 @@ impl Machine {
             Command::GetRange { key, start, end } => self.get_range(rows, key, *start, *end),
             Command::Exists { keys } | Command::Touch { keys } => self.exists(rows, keys),
             Command::Type { key } => self.type_of(rows, key),
-            Command::Describe { key, what } => self.describe(rows, key, *what),
+            Command::Describe { key, what } => self.describe(rows, key, *what, now),
             Command::Ttl { key, unit } => self.ttl(rows, key, *unit, now),
             Command::Scan(page) => self.scan(rows, page),
             Command::RandomKey { random } => self.random_key(rows, 0, *random),

@@ -11,6 +11,7 @@ use crate::kv::events::Class;
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::rows::Rows;
+use crate::time::UnixMillis;
 use bytes::Bytes;
 
 /// Bytes of nodes that RENAME to another bucket and COPY copy at most.
@@ -137,7 +138,13 @@ impl Machine {
         Ok(Held { value: value.into(), ..held })
     }
 
-    pub(super) fn describe(&self, rows: &impl Rows, key: &Bytes, what: Describe) -> Answer {
+    pub(super) fn describe(
+        &self,
+        rows: &impl Rows,
+        key: &Bytes,
+        what: Describe,
+        now: UnixMillis,
+    ) -> Answer {
         let Some(held) = self.find(rows, key)?.live else { return Ok(Reply::Nil) };
         // To remember the use of a key, every read would have to be a write.
         let untracked = |text| Err(ReplyError::err(text).into());
@@ -147,6 +154,9 @@ impl Machine {
                 let bytes = (row_overhead(held.deadline) + key.len()) as u64 + held.bytes()?;
                 Ok(Reply::Integer(i64::try_from(bytes).unwrap_or(i64::MAX)))
             }
+            Describe::MillisLeft => Ok(Reply::Integer(
+                held.deadline.map_or(-1, |end| end.0.saturating_sub(now.0).cast_signed()),
+            )),
             // No two keys share a value.
             Describe::References => Ok(Reply::Integer(1)),
             Describe::IdleTime => untracked("Keys are never evicted, idle time not tracked."),

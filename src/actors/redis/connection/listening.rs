@@ -183,7 +183,8 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> io::Result<()> {
         let items = [Reply::text(word), name, self.listening.count(topic)];
-        if self.silence.answers() { output.push(&items, self.caller.version).await } else { Ok(()) }
+        // It is a message, which Redis 7.2 sends whatever CLIENT REPLY says.
+        output.push(&items, self.caller.version).await
     }
 
     /// Brings the client the messages that have come for it.

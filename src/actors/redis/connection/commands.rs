@@ -1,0 +1,183 @@
+//! The commands that a connection has taken at one time: each is admitted, understood, and put on its way.
+
+use super::{Batch, Connection, Inlet, Pending};
+use crate::actors::redis::output::Output;
+use crate::actors::redis::tallies::Counter;
+use crate::actors::redis::turn::Turn;
+use crate::actors::redis::{keyspace, server};
+use crate::actors::rounds::Round;
+use crate::kv::parse::{ConnectionCommand, Parsed, Resolved, ServerCommand, parse, resolve};
+use crate::kv::spec::{Name, lookup, lookup_subcommand};
+use crate::kv::{Command, Question, Reply, ReplyError};
+use crate::net::resp::Request;
+use bytes::Bytes;
+use std::time::Instant;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+impl Connection {
+    pub(super) async fn run<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        requests: Vec<Request>,
+        inlet: &mut Inlet,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Result<()> {
+        Counter::Commands.add(requests.len());
+        let mut batch = Batch {
+            start: Instant::now(),
+            turn: Turn::new(&self.value_size),
+            rounds: Vec::new(),
+            pending: Vec::with_capacity(requests.len()),
+            long: Vec::new(),
+        };
+        let mut last = None;
+        for request in requests {
+            if batch.turn.is_full() {
+                self.flush(&mut batch, output).await?;
+            }
+            let words = &request.arguments;
+            let resolved = resolve(words);
+            let found = resolved.as_ref().ok().copied().or_else(|| misused(words));
+            last = found;
+            let admitted = match resolved {
+                Ok(found) => self.admit(found, words, &mut batch, output).await?.map(|()| found),
+                Err(error) => Err(error),
+            };
+            let is_rejected = admitted.is_err();
+            let parsed = admitted.and_then(|found| self.place(parse(found, words)?));
+            let is_message =
+                matches!(parsed, Ok(Parsed::Publish(_))) && !self.transaction.is_open();
+            // Messages and other commands do not overtake each other.
+            if is_message != (batch.rounds.len() == batch.pending.len()) {
+                self.flush(&mut batch, output).await?;
+            }
+            let is_queued = self.transaction.is_open()
+                && (is_rejected || !found.is_some_and(ends_or_stands_in_a_queue));
+            let has_reply = if is_queued {
+                batch.turn.ready(self.queue(parsed));
+                self.transaction.remember(found, words);
+                true
+            } else {
+                self.carry_out(parsed, (found, words), &mut batch, inlet, output).await?
+            };
+            let (version, is_shown) = (self.caller.version, self.silence.answers() && has_reply);
+            batch.pending.push(Pending { found, version, is_shown, is_rejected, request });
+            if self.closing {
+                break;
+            }
+        }
+        self.caller.entry.change(|about| {
+            (about.last_command, about.version) = (last, self.caller.version);
+            about.queued = self.transaction.is_open().then(|| self.transaction.queued().len());
+        });
+        self.flush(&mut batch, output).await
+    }
+
+    /// Gives a command its place in the batch; whether its client is to get what stands there.
+    async fn carry_out<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        parsed: Result<Parsed, ReplyError>,
+        (found, asked): (Option<Resolved>, &[Bytes]),
+        batch: &mut Batch,
+        inlet: &mut Inlet,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Result<bool> {
+        if let Some(found) = found.filter(|_| parsed.is_ok()) {
+            self.track(found, asked);
+            self.audit(found);
+        }
+        let is_ping = found.is_some_and(|found| found.command.id == Name::Ping);
+        match parsed {
+            Ok(Parsed::Data(Command::Words(words))) if words.patience().is_some() => {
+                let reply = self.wait(batch, words, asked, inlet, output).await?;
+                // To wait is not to be slow.
+                batch.start = Instant::now();
+                batch.turn.ready(reply);
+            }
+            Ok(Parsed::Data(command)) => self.data(batch, command, output).await?,
+            Ok(Parsed::Split(split)) => self.split(batch, split, output).await?,
+            Ok(Parsed::Answer(reply)) if is_ping && self.is_deaf_to_commands() => {
+                let text = if let Reply::Bulk(text) = reply { text } else { Bytes::new() };
+                batch.turn.ready(Reply::Array(vec![Reply::text("pong"), Reply::Bulk(text)]));
+            }
+            Ok(Parsed::Answer(reply)) => batch.turn.ready(reply),
+            Ok(Parsed::Across(..)) => unreachable!("it has been placed"),
+            Err(error) => batch.turn.ready(error.into()),
+            Ok(Parsed::Publish(news)) => {
+                let shared = self.caller.router.shared();
+                batch.rounds.push(Round::begin(&shared, Question::Publish(news)));
+            }
+            Ok(Parsed::Connection(ConnectionCommand::Listen(topic, names))) => {
+                self.flush(batch, output).await?;
+                self.listen(topic, names, output).await?;
+                return Ok(unanswered(batch));
+            }
+            Ok(Parsed::Connection(ConnectionCommand::Leave(topic, names))) => {
+                self.flush(batch, output).await?;
+                self.leave(topic, names, output).await?;
+                return Ok(unanswered(batch));
+            }
+            Ok(Parsed::Connection(ConnectionCommand::Exec)) => {
+                self.caller.entry.set_last(found, self.caller.version);
+                self.exec(batch, output).await?;
+            }
+            Ok(Parsed::Connection(ConnectionCommand::Watch(keys))) => {
+                self.watch(batch, keys, output).await?;
+            }
+            Ok(Parsed::Connection(command)) => {
+                // CLIENT LIST shows itself.
+                self.caller.entry.set_last(found, self.caller.version);
+                let Some(reply) = self.connection(command).await else {
+                    return Ok(unanswered(batch));
+                };
+                batch.turn.ready(reply);
+            }
+            // What concerns more than its own keys waits for what came before it.
+            Ok(Parsed::Cluster(command)) => {
+                self.flush(batch, output).await?;
+                batch.turn.ready(keyspace::run(&self.caller, command).await);
+            }
+            Ok(Parsed::Script(command)) => {
+                self.flush(batch, output).await?;
+                let known = self.check(&Command::Script(command.clone())).await;
+                batch.turn.ready(match known {
+                    Ok(()) => keyspace::script(&self.caller, command).await,
+                    Err(error) => error.into(),
+                });
+            }
+            Ok(Parsed::Server(ServerCommand::Shutdown { abort: false })) => {
+                self.flush(batch, output).await?;
+                self.caller.port.shutdown();
+                // As in Redis, the client is told nothing and sees the connection close.
+                self.closing = true;
+                return Ok(unanswered(batch));
+            }
+            Ok(Parsed::Server(command)) => {
+                self.flush(batch, output).await?;
+                batch.turn.ready(Box::pin(server::run(&self.caller, command)).await);
+                self.follow_policy();
+            }
+        }
+        Ok(true)
+    }
+}
+
+/// A command without a reply takes a place all the same, to be counted.
+fn unanswered(batch: &mut Batch) -> bool {
+    batch.turn.ready(Reply::Ok);
+    false
+}
+
+/// The command that was given a wrong number of arguments.
+fn misused(words: &[Bytes]) -> Option<Resolved> {
+    let command = lookup(words.first()?)?;
+    Some(Resolved {
+        command,
+        subcommand: words.get(1).and_then(|word| lookup_subcommand(command, word)),
+    })
+}
+
+/// Whether a command is carried out at once although others are being queued.
+fn ends_or_stands_in_a_queue(found: Resolved) -> bool {
+    use Name::{Discard, Exec, Multi, Quit, Reset, Watch};
+    matches!(found.command.id, Discard | Exec | Multi | Quit | Reset | Watch)
+}
