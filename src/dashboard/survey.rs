@@ -215,7 +215,7 @@ fn with_vitals(table: Option<&Table>) -> Option<&Table> {
 }
 
 fn life(look: &Look) -> Duration {
-    if !look.status.problems.is_empty() {
+    if look.status.groups.iter().any(|group| group.leader.is_none()) {
         return LIFE / 2;
     }
     let groups = u32::try_from(look.status.groups.len()).unwrap_or(u32::MAX);

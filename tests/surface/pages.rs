@@ -42,7 +42,7 @@ const METRIC_CHAPTERS: [(&str, &[&str]); 8] = [
     ("Log and state", &["wal_", "apply_", "state_"]),
     ("Disk and memory", &["disk_", "memory_"]),
     ("Other nodes", &["peer_", "liveness_", "groups_", "config_"]),
-    ("Certificates", &[""]),
+    ("Certificates and versions", &[""]),
 ];
 
 #[test]
