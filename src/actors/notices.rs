@@ -67,8 +67,8 @@ fn invalidate(shared: &Shared, group: GroupId, index: Index, keys: Option<&[Byte
 
 /// Whether a replica here applies what its group commits.
 pub(super) fn keeps_up(shared: &Shared, board: &Board) -> bool {
-    let is_led = board.leads() || board.leader().is_some_and(|node| !shared.health().is_lost(node));
-    is_led && board.fresh.load(Relaxed) && !board.failed.load(Relaxed)
+    let is_led = || board.leader().is_some_and(|node| !shared.health().is_lost(node));
+    (board.leads() || board.fresh.load(Relaxed) && is_led()) && !board.failed.load(Relaxed)
 }
 
 /// A peer's ports have said something.

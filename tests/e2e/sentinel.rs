@@ -35,6 +35,11 @@ fn a_node_names_itself_while_it_serves_and_tells_who_has_died() {
 fn redis_py_goes_on_with_one_retry() {
     let Some(python) = outside::python_with_redis() else { return };
     let cluster = Cluster::start_plain(gate::half());
+    for mut client in [1, 2, 3].map(|node| cluster.client(node)) {
+        until("all are well", || {
+            client.line("SENTINEL CKQUORUM mymaster").text().starts_with("OK 3").then_some(())
+        });
+    }
     let mut command = Command::new(python);
     command.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/e2e/clients/sentinel.py"));
     command.args([1, 2, 3].map(|node| cluster.plain(node)));

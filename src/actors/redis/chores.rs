@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
 /// Between two looks at the other nodes.
-const STEP: Duration = Duration::from_millis(100);
+const STEP: Duration = Duration::from_millis(250);
 /// Between two questions for the changes of keys.
 const FOLLOW: Duration = Duration::from_millis(500);
 /// How long a connection may stay without the password, where there is one.

@@ -75,9 +75,9 @@ mod tests {
 
     #[test]
     fn only_nodes_get_them() {
-        let table = raised().after(&set(0, b"secret")).unwrap();
+        let table = raised().after(&set(0, b"hidden")).unwrap();
         assert_eq!(table.encode(), Table { version: table.version, ..raised() }.encode());
-        assert!(!format!("{table:?}").contains("secret"));
+        assert!(!format!("{table:?}").contains("hidden"));
         assert!(Table::decode(&table.encode()).unwrap().lacks_settings());
         assert_eq!(Table::decode(&table.encode_with_settings()), Ok(table));
         let older = Table::found(&plan(3, 1)).unwrap();
