@@ -8,12 +8,18 @@ use crate::limits;
 const MIB: u64 = 1024 * 1024;
 /// With less a node may be killed by large values.
 pub const MEMORY_MIN: u64 = 512 * MIB;
-/// From so much on every part has its full size.
+/// From so much on every part has its full size, and only the caches grow further.
 const MEMORY_FULL: u64 = 1536 * MIB;
 /// The row cache has it earlier: a row that is missing there costs several times as much.
 const ROW_CACHE_FULL: u64 = 896 * MIB;
 /// So has the overlay: a row that is changed again while it is there is stored once.
 const OVERLAY_FULL: u64 = 1024 * MIB;
+
+/// Of what there is beyond [`MEMORY_FULL`] each cache takes one of so many parts. The kernel's cache of files has
+/// use for the rest.
+const PARTS_OF_PLENTY: u64 = 8;
+/// The row cache takes no more of it: an apply thread stands still while its index grows.
+const ROW_CACHE_MORE_MAX: u64 = 192 * MIB;
 
 /// See the module's first lines. Bytes, where nothing else is said.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -68,11 +74,13 @@ impl Budgets {
             let bytes = grown(16 * MIB, full as u64, full_from);
             usize::try_from(bytes).expect("no more than the full size")
         };
+        let more = memory.saturating_sub(MEMORY_FULL) / PARTS_OF_PLENTY;
         Self {
             memory,
             overlay: rows(limits::OVERLAY_BYTES_MAX, OVERLAY_FULL),
-            row_cache: rows(limits::ROW_CACHE_BYTES, ROW_CACHE_FULL),
-            block_cache: part(16 * MIB, limits::BLOCK_CACHE_BYTES),
+            row_cache: rows(limits::ROW_CACHE_BYTES, ROW_CACHE_FULL)
+                + more.min(ROW_CACHE_MORE_MAX) as usize,
+            block_cache: part(16 * MIB, limits::BLOCK_CACHE_BYTES) + more,
             memtable: part(12 * MIB, limits::MEMTABLE_BYTES),
             table: part(8 * MIB, limits::TABLE_BYTES),
             level0_runs: number(6, limits::LEVEL0_RUNS_MAX),
@@ -132,7 +140,9 @@ mod tests {
         assert_eq!(full.memtable, limits::MEMTABLE_BYTES);
         assert_eq!(full.clients, limits::CONNECTIONS_MAX);
         assert_eq!(Budgets::of(ROW_CACHE_FULL).row_cache, limits::ROW_CACHE_BYTES);
-        assert_eq!(Budgets { memory: 0, ..full }, Budgets { memory: 0, ..Budgets::of(u64::MAX) });
+        let memory = MEMORY_FULL + 8_000 * MIB;
+        let (row_cache, block_cache) = (256 * MIB as usize, full.block_cache + 1_000 * MIB);
+        assert_eq!(Budgets::of(memory), Budgets { memory, row_cache, block_cache, ..full });
     }
 
     #[test]
