@@ -1,7 +1,6 @@
 //! The containers, their network and their disks.
 
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
 
 use crate::disk::Disk;
 use crate::nodes::{NODES, Nodes};
@@ -10,8 +9,6 @@ use crate::shell::{must, run};
 const IMAGE: &str = "eraft:chaos";
 /// The number of a run's process follows.
 const PREFIX: &str = "eraft-chaos-";
-/// How long nodes may take to become a cluster.
-const LIMIT: Duration = Duration::from_secs(60);
 
 /// All of it; gone when dropped.
 pub(crate) struct Cluster {
@@ -23,8 +20,9 @@ pub(crate) struct Cluster {
 }
 
 impl Cluster {
-    /// A new cluster with two groups that share the buckets, each on three nodes.
-    pub(crate) fn start(control: Option<&str>) -> Self {
+    /// A new cluster with two groups that share the buckets, each on three nodes. They run the `released` program
+    /// if there is one.
+    pub(crate) fn start(control: Option<&str>, released: Option<&Path>) -> Self {
         let root = Path::new(env!("CARGO_MANIFEST_DIR"));
         assert!(root.join("target/static/eraftd").exists(), "run scripts/build-static first");
         must("docker", &["build", "-q", "-t", IMAGE, root.to_str().expect("a plain name")]);
@@ -37,14 +35,9 @@ impl Cluster {
         let disks = (1..=NODES).map(|node| Disk::new(&folder, node)).collect();
         let cluster = Self { nodes, disks, folder, control: control.map(Into::into) };
         cluster.make_certificates();
-        (1..=NODES).for_each(|node| cluster.run(node));
-        let begun = Instant::now();
-        while let Err(trouble) = cluster.nodes.ctl(&["init", "--groups", "2", "--replication", "3"])
-        {
-            assert!(begun.elapsed() < LIMIT, "{trouble}\n{}", cluster.nodes.node_logs());
-            std::thread::sleep(Duration::from_millis(500));
-        }
-        cluster.nodes.wait_until_well(LIMIT);
+        (1..=NODES).for_each(|node| cluster.run(node, released));
+        cluster.nodes.insist(&["init", "--groups", "2", "--replication", "3"]);
+        cluster.nodes.wait_until_well();
         cluster
     }
 
@@ -61,7 +54,7 @@ impl Cluster {
         must(program, &["cert", "issue", &authority, "--client", "--out", &folder("client")]);
     }
 
-    fn run(&self, node: u16) {
+    fn run(&self, node: u16, released: Option<&Path>) {
         let nodes = &self.nodes;
         let all = (1..=NODES).map(|node| format!("{node}={}", nodes.plain(node)));
         let all = all.collect::<Vec<_>>().join(",");
@@ -86,8 +79,17 @@ impl Cluster {
         settings.iter().for_each(|setting| words.extend(["-e", setting]));
         let control = self.control.as_ref().map(|name| format!("ERAFT_CONTROL={name}"));
         control.iter().for_each(|control| words.extend(["-e", control]));
+        let program = released.map(|program| format!("{}:/eraftd:ro", program.display()));
+        program.iter().for_each(|program| words.extend(["-v", program]));
         words.push(IMAGE);
         must("docker", &words);
+    }
+
+    /// Stops a node, and starts it with the image's own program.
+    pub(crate) fn renew(&self, node: u16) {
+        self.tell("stop", node);
+        self.tell("rm", node);
+        self.run(node, None);
     }
 
     /// Does this to a node's container: `kill`, `start`, `pause` …

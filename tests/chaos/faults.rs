@@ -6,6 +6,7 @@ use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use crate::chance::Chance;
+use crate::delay::{TUN, delay};
 use crate::docker::Cluster;
 use crate::network::{Fate, disturb, everybody, heal};
 use crate::nodes::NODES;
@@ -33,6 +34,8 @@ enum Fault {
     Link,
     /// A node hears only a part.
     Loss,
+    /// What a node says comes late.
+    Delay,
     /// A disk is full.
     Full,
     /// Syncs take long.
@@ -51,11 +54,13 @@ enum Fault {
     Move,
     /// A group leaves and joins.
     Group,
+    /// A group is made, gets buckets, and gives them back.
+    Birth,
     /// A node gives its replicas away.
     Drain,
 }
 
-const ALL: [Fault; 18] = [
+const ALL: [Fault; 20] = [
     Fault::Kill,
     Fault::KillAll,
     Fault::Restart,
@@ -64,6 +69,7 @@ const ALL: [Fault; 18] = [
     Fault::Deaf,
     Fault::Link,
     Fault::Loss,
+    Fault::Delay,
     Fault::Full,
     Fault::Slow,
     Fault::Lost,
@@ -73,6 +79,7 @@ const ALL: [Fault; 18] = [
     Fault::Clock,
     Fault::Move,
     Fault::Group,
+    Fault::Birth,
     Fault::Drain,
 ];
 
@@ -92,10 +99,12 @@ impl Nemesis {
             only.is_empty()
                 || only.iter().any(|name| format!("{fault:?}").eq_ignore_ascii_case(name))
         };
-        let kinds: Vec<_> = ALL.into_iter().filter(named).collect();
+        let mut kinds: Vec<_> = ALL.into_iter().filter(named).collect();
+        if !std::path::Path::new(TUN).exists() {
+            println!("skipped: no {TUN}, so no delays between nodes");
+            kinds.retain(|fault| *fault != Fault::Delay);
+        }
         assert!(!kinds.is_empty(), "there are these faults: {ALL:?}");
-        // Delays would need netem, which many kernels do not have.
-        println!("skipped: no delays between nodes");
         Self { cluster, chance, kinds, hand: Vec::new(), done: BTreeMap::new() }
     }
 
@@ -124,6 +133,21 @@ impl Nemesis {
         println!("        {fault:?} of node {node}, {:.1} s", begun.elapsed().as_secs_f32());
     }
 
+    /// Nodes of a release get the new program one by one, and after each some node is killed.
+    pub(crate) fn upgrade(&mut self) {
+        let mut old = everybody();
+        self.chance.shuffle(&mut old);
+        for node in old {
+            self.cluster.renew(node);
+            self.cluster.nodes.wait_until_well();
+            let killed = self.node();
+            self.do_it(Fault::Kill, killed);
+            self.cluster.nodes.wait_until_well();
+            println!("        node {node} is new, node {killed} was killed");
+        }
+        println!("        {}", self.cluster.nodes.insist(&["upgrade"]));
+    }
+
     fn node(&mut self) -> u16 {
         self.chance.between(1, u64::from(NODES)) as u16
     }
@@ -137,13 +161,8 @@ impl Nemesis {
         everybody().into_iter().for_each(|node| self.cluster.tell(what, node));
     }
 
-    /// Says it to the cluster, whose leaders may be changing.
     fn ctl(&self, words: &[&str]) {
-        let begun = Instant::now();
-        while let Err(trouble) = self.cluster.nodes.ctl(words) {
-            assert!(begun.elapsed() < Duration::from_secs(120), "{trouble}");
-            sleep(Duration::from_millis(300));
-        }
+        self.cluster.nodes.insist(words);
     }
 
     fn do_it(&mut self, fault: Fault, node: u16) {
@@ -164,6 +183,10 @@ impl Nemesis {
                 self.cluster.tell("unpause", node);
             }
             Fault::Alone | Fault::Deaf | Fault::Link | Fault::Loss => self.part(fault, node),
+            Fault::Delay => {
+                let lasts = Duration::from_millis(self.chance.between(2_000, 6_000));
+                delay(&self.cluster.nodes, node, lasts, &mut self.chance);
+            }
             Fault::Full => {
                 self.cluster.disk(node).fill(true);
                 self.wait();
@@ -209,6 +232,12 @@ impl Nemesis {
                 self.ctl(&["leave", GUEST, "--wait"]);
                 self.ctl(&["join", GUEST, "--wait"]);
             }
+            Fault::Birth => {
+                let group = (3 + self.done.get(&fault).unwrap_or(&0)).to_string();
+                self.ctl(&["group", "create", &group]);
+                self.ctl(&["join", &group, "--wait"]);
+                self.ctl(&["leave", &group, "--wait"]);
+            }
             Fault::Drain => {
                 let node = node.to_string();
                 self.ctl(&["node", "drain", &node, "--wait"]);
@@ -252,8 +281,7 @@ impl Nemesis {
     }
 
     fn slow_down(&mut self, node: u16) -> Slowing {
-        let container = self.cluster.nodes.container(node);
-        let process = must("docker", &["inspect", "-f", "{{.State.Pid}}", &container]);
+        let process = self.cluster.nodes.process(node);
         let delay = self.chance.between(5_000, 300_000);
         let child = Command::new("strace")
             .args(["-f", "-q", "-e", "trace=fdatasync", "-p", &process, "-e"])

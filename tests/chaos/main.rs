@@ -12,6 +12,7 @@
 #[path = "../support/chance.rs"]
 mod chance;
 mod counters;
+mod delay;
 mod disk;
 mod docker;
 mod faults;
@@ -38,6 +39,7 @@ mod shell;
 #[allow(dead_code, reason = "others use more of it")]
 mod stop;
 
+use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -59,8 +61,6 @@ const KEYS: usize = 200;
 const HANDS: u64 = 8;
 /// Faults between two judgements.
 const FAULTS_TOGETHER: usize = 6;
-/// A cluster that nobody disturbs is well within this time.
-const LIMIT: Duration = Duration::from_secs(120);
 
 /// Breaks a cluster in Docker in every way, and looks whether it keeps its promises.
 #[derive(Parser)]
@@ -78,6 +78,10 @@ struct Arguments {
     /// built by `scripts/build-static --features controls`.
     #[arg(long)]
     control: Option<String>,
+    /// Begin with this static eraftd of an earlier release, and upgrade node by node while strings are written and
+    /// nodes are killed.
+    #[arg(long, value_name = "ERAFTD", value_parser = |path: &str| std::fs::canonicalize(path))]
+    from: Option<PathBuf>,
 }
 
 fn main() {
@@ -95,16 +99,19 @@ fn main() {
 }
 
 fn run(arguments: &Arguments, seed: u64) {
-    let cluster = Cluster::start(arguments.control.as_deref());
+    let cluster = Cluster::start(arguments.control.as_deref(), arguments.from.as_deref());
     let nodes = cluster.nodes.clone();
     let mut nemesis = Nemesis::new(cluster, Chance::new(seed, 0), &arguments.only);
     let mut clients = Clients::new(&nodes, seed);
+    if arguments.from.is_some() {
+        clients.work(&nodes, Uses::Strings, || nemesis.upgrade());
+    }
     let (begun, minutes) = (Instant::now(), Duration::from_secs(60 * arguments.minutes));
     while begun.elapsed() < minutes || !nemesis.has_dealt_all() {
-        clients.work(&nodes, || {
+        clients.work(&nodes, Uses::Everything, || {
             for _ in 0..FAULTS_TOGETHER {
                 nemesis.strike();
-                nodes.wait_until_well(LIMIT);
+                nodes.wait_until_well();
             }
         });
         clients.judge(&nodes);
@@ -113,6 +120,13 @@ fn run(arguments: &Arguments, seed: u64) {
     let compared = nodes.ctl(&["--timeout", "300", "verify"]);
     let compared = compared.unwrap_or_else(|text| panic!("the replicas differ: {text}"));
     println!("{compared}\n{}\n{}", nemesis.told(), clients.told());
+}
+
+/// Which commands clients send.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Uses {
+    Strings,
+    Everything,
 }
 
 /// Everybody who uses the cluster.
@@ -138,15 +152,17 @@ impl Clients {
     }
 
     /// Lets all of them work while something is done.
-    fn work(&mut self, nodes: &Nodes, during: impl FnOnce()) {
+    fn work(&mut self, nodes: &Nodes, uses: Uses, during: impl FnOnce()) {
         let (stop, begun) = (Stop::new(), self.ledger.begun);
         thread::scope(|scope| {
             let (stop, commands) = (&stop, &self.commands);
             for hand in &mut self.hands {
                 scope.spawn(move || hand.work(nodes, KEYS, begun, stop, commands));
             }
-            self.queue.work(scope, nodes, stop);
-            self.pairs.work(scope, nodes, stop);
+            if uses == Uses::Everything {
+                self.queue.work(scope, nodes, stop);
+                self.pairs.work(scope, nodes, stop);
+            }
             for counters in &mut self.counters {
                 scope.spawn(move || counters.work(stop));
             }

@@ -33,8 +33,7 @@ pub(crate) fn heal(nodes: &Nodes, node: u16) {
 }
 
 fn within(nodes: &Nodes, node: u16, rules: &str) {
-    let process = must("docker", &["inspect", "-f", "{{.State.Pid}}", &nodes.container(node)]);
-    must("nsenter", &["-t", &process, "-n", "nft", rules]);
+    must("nsenter", &["-t", &nodes.process(node), "-n", "nft", rules]);
 }
 
 /// All nodes.

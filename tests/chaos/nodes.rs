@@ -3,10 +3,12 @@
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use crate::shell::run;
+use crate::shell::{must, run};
 
 /// All nodes.
 pub(crate) const NODES: u16 = 5;
+/// A cluster that nobody disturbs is well within this time.
+const LIMIT: Duration = Duration::from_secs(120);
 
 /// See the module's first lines.
 #[derive(Clone)]
@@ -23,6 +25,11 @@ impl Nodes {
     /// The container of a node.
     pub(crate) fn container(&self, node: u16) -> String {
         format!("{}-{node}", self.name)
+    }
+
+    /// The number of its process.
+    pub(crate) fn process(&self, node: u16) -> String {
+        must("docker", &["inspect", "-f", "{{.State.Pid}}", &self.container(node)])
     }
 
     /// A node's address.
@@ -54,17 +61,21 @@ impl Nodes {
         run(env!("CARGO_BIN_EXE_eraftctl"), &words)
     }
 
-    /// Waits until nothing is wrong with the cluster.
-    pub(crate) fn wait_until_well(&self, limit: Duration) {
+    /// The same until it is done, for leaders may be changing.
+    pub(crate) fn insist(&self, words: &[&str]) -> String {
         let begun = Instant::now();
-        while let Err(trouble) = self.ctl(&["--timeout", "5", "status", "--check"]) {
-            assert!(
-                begun.elapsed() < limit,
-                "not well within {limit:?}: {trouble}\n{}",
-                self.node_logs()
-            );
+        loop {
+            match self.ctl(words) {
+                Ok(printed) => return printed,
+                Err(trouble) => assert!(begun.elapsed() < LIMIT, "{trouble}\n{}", self.node_logs()),
+            }
             std::thread::sleep(Duration::from_millis(200));
         }
+    }
+
+    /// Waits until nothing is wrong with the cluster.
+    pub(crate) fn wait_until_well(&self) {
+        self.insist(&["--timeout", "5", "status", "--check"]);
     }
 
     /// The ends of the nodes' logs, for messages.
