@@ -18,8 +18,10 @@ use eraft::report::plan::Document;
 use eraft::shard::{ConfigCommand, ConfigRefusal, ConfigReply, NodeInfo, Pair};
 use serde_json::json;
 use std::time::Duration;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
+/// A group that has its majority has a leader within this time.
+const ELECTED: Duration = Duration::from_secs(3);
 /// Times that a change is planned anew.
 const PLANS_MAX: usize = 5;
 /// How long a dry run may count keys.
@@ -151,7 +153,15 @@ async fn add(reach: &Reach, address: &str, dry_run: bool) -> Result<Answer, Trou
 /// The table says what should be; a node that still holds a replica would take it along.
 async fn remove(reach: &Reach, node: NodeId, plan: Plan) -> Result<Answer, Trouble> {
     let table = newest(&reach.client().await?).await?;
-    let held = wait::held(reach, &table, node).await?;
+    let mut held = wait::held(reach, &table, node).await?;
+    // Just after a drain leads change hands, and a group counts until it has a leader again.
+    let patience = Instant::now() + ELECTED.min(reach.timeout / 2);
+    let is_wanted = table.groups.values().any(|group| group.replicas.contains(&node));
+    while !held.is_empty() && !is_wanted && Instant::now() < patience {
+        sleep(wait::LOOK).await;
+        let still = wait::held(reach, &table, node).await?;
+        held.retain(|group| still.contains(group));
+    }
     if table.nodes.contains_key(&node) && !held.is_empty() {
         let groups: Vec<String> = held.iter().map(ToString::to_string).collect();
         let why = format!(

@@ -11,7 +11,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 /// Between two looks.
-const LOOK: Duration = Duration::from_millis(200);
+pub(crate) const LOOK: Duration = Duration::from_millis(200);
 /// Between two lines about how far it is.
 const TELL: Duration = Duration::from_secs(1);
 /// How long all nodes together may take to say how they are.
