@@ -1,4 +1,4 @@
-//! Free ports on loopback, never the same twice within this process. All lie below the range that the kernel gives to
+//! Free ports on loopback, each given again only after all others. All lie below the range that the kernel gives to
 //! outgoing connections, so that a client's own port never takes a server's place.
 //!
 //! The kernel's tables are read for it. A socket that is bound to find out would go into every program that another
@@ -64,11 +64,13 @@ fn choose(
     used.drain(..old);
     let is_free = |block: u16| {
         // Blocks 500 apart and 1000 apart never overlap if their numbers within a thousand differ.
-        !used.iter().any(|u| u % 500 == block % 500)
+        (block - FIRST) % 1500 < 500
+            && !used.iter().any(|u| u % 500 == block % 500)
             && (0..BLOCK)
                 .all(|i| [0, 500, 1000].iter().all(|far| !bound.contains(&(block + far + i))))
     };
-    let mut base = first;
+    // Onward: a long test whose node is down at this moment will want its ports back.
+    let mut base = used.last().copied().unwrap_or(first);
     for _ in 0..4000 {
         base += BLOCK;
         if base + 1100 + BLOCK >= LAST {
@@ -112,6 +114,15 @@ fn a_bound_port_is_seen() {
     let seen = bound();
     for address in [tcp.local_addr(), udp.local_addr()] {
         assert!(seen.contains(&address.expect("an address").port()));
+    }
+}
+
+#[test]
+fn ports_that_nobody_listens_at_are_not_given_again_in_a_whole_run() {
+    let (mut used, mut given) = (Vec::new(), BTreeSet::new());
+    for _ in 0..500 {
+        let base = choose(&mut used, &BTreeSet::new(), FIRST + 9_000, &[0]).expect("a free block");
+        assert!([0, 500, 1000].iter().all(|far| given.insert(base + far)), "{base}");
     }
 }
 
