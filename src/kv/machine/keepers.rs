@@ -11,7 +11,7 @@ use crate::kv::eval::Eval;
 use crate::kv::reply::Reply;
 use crate::kv::script::{self, Keeper};
 use crate::rows::Rows;
-use crate::shard::bucket_of;
+use crate::shard::{LEVEL_NEWEST, bucket_of};
 use crate::time::UnixMillis;
 
 /// A script that writes, as part of an entry.
@@ -44,6 +44,10 @@ impl<R: Rows> Keeper for Writing<'_, R> {
     fn room(&self) -> usize {
         self.machine.budget.room()
     }
+
+    fn level(&self) -> u32 {
+        self.machine.budget.level()
+    }
 }
 
 /// A script that only reads.
@@ -68,6 +72,10 @@ impl<R: Rows> Keeper for Reading<'_, R> {
 
     fn room(&self) -> usize {
         Budget::default().room()
+    }
+
+    fn level(&self) -> u32 {
+        LEVEL_NEWEST
     }
 }
 

@@ -29,5 +29,6 @@ pub use parsed::{
     SlowLogCommand, TrackingOptions,
 };
 pub use parts::COMMAND_BYTES_MAX;
+pub(super) use resolve::unknown_subcommand;
 pub use resolve::{parse, resolve};
 pub use split::{Join, Part, Split};

@@ -4,7 +4,7 @@ use super::arguments::{Answer, key, shown};
 use super::parsed::{Parsed, Resolved};
 use super::parts::fitting;
 use super::{connection, introspection, keyspace, operating, pubsub, scripts, server, strings};
-use crate::kv::spec::{Found, Name, help, lookup, lookup_subcommand};
+use crate::kv::spec::{Found, Name, Spec, help, lookup, lookup_subcommand};
 use crate::kv::{Command, ReplyError, Words};
 use bytes::Bytes;
 
@@ -25,16 +25,9 @@ pub fn resolve(arguments: &[Bytes]) -> Answer<Resolved> {
         return Err(unknown_command(name, rest));
     };
     let subcommand = match rest.first() {
-        Some(word) if !command.subcommands.is_empty() => match lookup_subcommand(command, word) {
-            Some(subcommand) => Some(subcommand),
-            None => {
-                return Err(ReplyError::err(format!(
-                    "unknown subcommand '{}'. Try {} HELP.",
-                    shown(cut(word, SHOWN_BYTES)),
-                    command.name.to_ascii_uppercase()
-                )));
-            }
-        },
+        Some(word) if !command.subcommands.is_empty() => Some(
+            lookup_subcommand(command, word).ok_or_else(|| unknown_subcommand(command, word))?,
+        ),
         _ => None,
     };
     let found = Found { command, subcommand };
@@ -42,6 +35,11 @@ pub fn resolve(arguments: &[Bytes]) -> Answer<Resolved> {
         return Err(ReplyError::arity(&found.full_name()));
     }
     Ok(found)
+}
+
+pub(in crate::kv) fn unknown_subcommand(command: &Spec, word: &[u8]) -> ReplyError {
+    let (word, name) = (shown(cut(word, SHOWN_BYTES)), command.name.to_ascii_uppercase());
+    ReplyError::err(format!("unknown subcommand '{word}'. Try {name} HELP."))
 }
 
 /// Reads the arguments of a command that was looked up before.

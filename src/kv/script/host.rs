@@ -10,12 +10,15 @@ use crate::kv::command::Command;
 use crate::kv::eval::{Digest, Eval, Prepared};
 use crate::kv::parse::{self, ConnectionCommand, Parsed, ServerCommand, across, chosen};
 use crate::kv::reply::{Reply, ReplyError};
-use crate::kv::spec::{flag, lookup};
+use crate::kv::spec::{Spec, flag, lookup, lookup_subcommand};
 use crate::kv::{News, REDIS_VERSION, number};
 use crate::lua::{Constant, Host, Library, Meter, Native, Text, Trouble, Value};
 use bytes::Bytes;
 use std::cell::Cell;
 use std::rc::Rc;
+
+/// Commands up to this level are known to every script: its entries look like those of the level before it.
+const LEVEL_ALWAYS_KNOWN: u32 = 6;
 
 macro_rules! functions {
     ($($name:literal),*) => {
@@ -131,14 +134,25 @@ impl<'a> Redis<'a> {
         }
     }
 
+    /// What a replica with an older program does not know, none knows.
+    fn knows(&self, spec: &Spec) -> bool {
+        spec.level <= self.keeper.level().max(LEVEL_ALWAYS_KNOWN)
+    }
+
     /// Carries out a command: its reply, or why the script may not ask for it.
     fn carry(&mut self, words: &[Bytes]) -> Result<Reply, ReplyError> {
-        let Some(spec) = words.first().and_then(|name| lookup(name)) else {
+        let Some(spec) =
+            words.first().and_then(|name| lookup(name)).filter(|spec| self.knows(spec))
+        else {
             return Err(ReplyError::err("Unknown Redis command called from script"));
         };
         let not_allowed = || ReplyError::err("This Redis command is not allowed from script");
         if !spec.takes(words.len()) {
             return Err(ReplyError::err("Wrong number of args calling Redis command from script"));
+        }
+        let subcommand = words.get(1).and_then(|word| lookup_subcommand(spec, word));
+        if subcommand.is_some_and(|subcommand| !self.knows(subcommand)) {
+            return Err(parse::unknown_subcommand(spec, &words[1]));
         }
         let found = parse::resolve(words)?;
         if found.spec().is(flag::NOSCRIPT) {
@@ -338,7 +352,7 @@ impl Host for Redis<'_> {
             }
             ("replicate_commands", _) => Value::Bool(true),
             ("acl_check_cmd", [name, ..]) => {
-                if word(name).and_then(|name| lookup(&name)).is_none() {
+                if word(name).and_then(|name| lookup(&name)).is_none_or(|spec| !self.knows(spec)) {
                     return refuse("Invalid command passed to redis.acl_check_cmd()");
                 }
                 Value::Bool(self.is_allowed(&arguments))

@@ -33,6 +33,9 @@ pub(in crate::kv) trait Keeper {
     fn time(&self) -> UnixMillis;
     /// Bytes that the script's reply may have.
     fn room(&self) -> usize;
+
+    /// The feature level by which this is carried out.
+    fn level(&self) -> u32;
 }
 
 /// Runs a script to its end.

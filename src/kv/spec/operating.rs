@@ -7,7 +7,7 @@ const OPEN: u32 = LOADING | STALE;
 const GUARDED: u32 = category::ADMIN | category::DANGEROUS;
 
 const fn server(id: Name, name: &'static str, arity: i8, flags: u32) -> Spec {
-    Spec::new(id, name, arity, flags).of("server", 0)
+    Spec::new(id, name, arity, flags).of("server", 0).of_level(7)
 }
 const fn container(id: Name, name: &'static str, subcommands: &'static [Spec]) -> Spec {
     server(id, name, -2, 0).subcommands(subcommands).costs("depends on the subcommand")

@@ -69,9 +69,9 @@ pub(super) const COMMANDS: &[Spec] = &[
         .keys(&[READ.because("We cannot tell how the keys will be used so we assume the worst, RO and ACCESS")]),
     run(Name::EvalShaRo, "evalsha_ro", READONLY).keys(&[READ])
         .since("7.0.0", "Runs a script that is known and only reads."),
-    run(Name::FCall, "fcall", 0).keys(&[USED]).since("7.0.0", "Calls a function; nothing comes between."),
-    run(Name::FCallRo, "fcall_ro", READONLY).keys(&[READ]).since("7.0.0", "Calls a function that only reads."),
-    function("function", -2, 0, "Libraries of functions.").of("scripting", 0).subcommands(FUNCTION)
+    run(Name::FCall, "fcall", 0).of_level(7).keys(&[USED]).since("7.0.0", "Calls a function; nothing comes between."),
+    run(Name::FCallRo, "fcall_ro", READONLY).of_level(7).keys(&[READ]).since("7.0.0", "Calls a function that only reads."),
+    function("function", -2, 0, "Libraries of functions.").of_level(7).of("scripting", 0).subcommands(FUNCTION)
         .costs("depends on the subcommand"),
     script("script", -2, 0).of("scripting", 0).subcommands(SCRIPT).since("2.6.0", "The scripts that are known.")
         .costs("depends on the subcommand"),

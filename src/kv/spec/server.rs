@@ -27,9 +27,9 @@ const fn config(name: &'static str, arity: i8, flags: u32) -> Spec {
 
 #[rustfmt::skip]
 const CLIENT: &[Spec] = &[
-    client("caching", 3, NOSCRIPT).since("6.0.0", "Says whether the keys of the next command are tracked."),
+    client("caching", 3, NOSCRIPT).of_level(7).since("6.0.0", "Says whether the keys of the next command are tracked."),
     client("getname", 2, NOSCRIPT).since("2.6.9", "The name of this connection."),
-    client("getredir", 2, NOSCRIPT).since("6.0.0", "The connection that gets this one's invalidations."),
+    client("getredir", 2, NOSCRIPT).of_level(7).since("6.0.0", "The connection that gets this one's invalidations."),
     client("help", 2, 0).since("5.0.0", "Lists the subcommands."),
     client("id", 2, NOSCRIPT).since("5.0.0", "The number of this connection."),
     client("info", 2, NOSCRIPT).since("6.2.0", "Describes this connection.").tips(CHANGING),
@@ -39,15 +39,15 @@ const CLIENT: &[Spec] = &[
         .costs("O(N) for N connections").tips(CHANGING),
     client("no-evict", 3, ADMIN | NOSCRIPT).since("7.0.0", "Accepted; connections are not evicted."),
     client("no-touch", 3, NOSCRIPT).since("7.2.0", "Accepted; reading a key changes nothing."),
-    client("pause", -3, ADMIN | NOSCRIPT).since("3.0.0", "Lets the commands of this node's clients wait, or their writes."),
+    client("pause", -3, ADMIN | NOSCRIPT).of_level(7).since("3.0.0", "Lets the commands of this node's clients wait, or their writes."),
     client("reply", 3, NOSCRIPT).since("3.2.0", "Turns replies off and on."),
     client("setinfo", 4, NOSCRIPT).since("7.2.0", "Says which library the client is."),
     client("setname", 3, NOSCRIPT).since("2.6.9", "Names this connection."),
-    client("tracking", -3, NOSCRIPT).since("6.0.0", "Tells a client when keys change of which it keeps copies."),
-    client("trackinginfo", 2, NOSCRIPT).since("6.2.0", "Describes how this connection tracks keys."),
+    client("tracking", -3, NOSCRIPT).of_level(7).since("6.0.0", "Tells a client when keys change of which it keeps copies."),
+    client("trackinginfo", 2, NOSCRIPT).of_level(7).since("6.2.0", "Describes how this connection tracks keys."),
     client("unblock", -3, ADMIN | NOSCRIPT)
         .since("5.0.0", "Lets a connection of this node that waits wait no more."),
-    client("unpause", 2, ADMIN | NOSCRIPT).since("6.2.0", "Ends a pause."),
+    client("unpause", 2, ADMIN | NOSCRIPT).of_level(7).since("6.2.0", "Ends a pause."),
 ];
 
 #[rustfmt::skip]
@@ -82,11 +82,11 @@ const MEASURED: &[KeySpec] = &[KeySpec::new(2, 0, 1, &["RO"])];
 
 #[rustfmt::skip]
 const MEMORY: &[Spec] = &[
-    server(Name::Memory, "doctor", 2, 0).since("4.0.0", "Describes this node's memory to people."),
+    server(Name::Memory, "doctor", 2, 0).of_level(7).since("4.0.0", "Describes this node's memory to people."),
     server(Name::Memory, "help", 2, OPEN).since("4.0.0", "Lists the subcommands."),
-    server(Name::Memory, "malloc-stats", 2, 0).since("4.0.0", "Says that the allocator keeps no statistics."),
-    server(Name::Memory, "purge", 2, 0).since("4.0.0", "Accepted; the allocator gives memory back by itself."),
-    server(Name::Memory, "stats", 2, 0).since("4.0.0", "Describes this node's memory to clients."),
+    server(Name::Memory, "malloc-stats", 2, 0).of_level(7).since("4.0.0", "Says that the allocator keeps no statistics."),
+    server(Name::Memory, "purge", 2, 0).of_level(7).since("4.0.0", "Accepted; the allocator gives memory back by itself."),
+    server(Name::Memory, "stats", 2, 0).of_level(7).since("4.0.0", "Describes this node's memory to clients."),
     server(Name::Memory, "usage", -3, READONLY).keys(MEASURED)
         .since("4.0.0", "The bytes that a key and its value take."),
 ];

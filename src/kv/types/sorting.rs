@@ -102,18 +102,19 @@ fn sort(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         // A set has no order of its own, and what is stored or seen by a script is the same everywhere.
         (as_they_are, by_text, by) = (false, true, None);
     }
+    let most_bytes = keys.open(&words[1])?.1.room();
     if as_they_are {
         if request.down && (is_strict || kind == Some(Kind::SortedSet)) {
             elements.reverse();
         }
     } else {
-        elements = sorted(keys, elements, (by, by_text, request.down), home)?;
+        let room = if is_strict { most_bytes } else { usize::MAX };
+        elements = sorted(keys, elements, (by, by_text, request.down), home, room)?;
     }
     let (from, most) = request.limit.unwrap_or((0, -1));
     let from = usize::try_from(from).unwrap_or(0);
     let most = usize::try_from(most).unwrap_or(usize::MAX);
     let chosen = elements.into_iter().skip(from).take(most);
-    let most_bytes = keys.open(&words[1])?.1.room();
     let (mut found, mut bytes) = (Vec::new(), 0);
     for element in chosen {
         if request.get.is_empty() {
@@ -123,6 +124,9 @@ fn sort(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
                 let value = looked_up(keys, pattern, &element, home)?;
                 bytes += value.as_ref().map_or(0, Bytes::len);
                 found.push(value);
+                if is_strict && bytes > most_bytes {
+                    break;
+                }
             }
         }
         if bytes > most_bytes {
@@ -172,6 +176,7 @@ fn sorted(
     elements: Vec<Bytes>,
     (by, by_text, down): (Option<&Bytes>, bool, bool),
     home: u8,
+    mut room: usize,
 ) -> Result<Vec<Bytes>, Fault> {
     let mut all = Vec::with_capacity(elements.len());
     for element in elements {
@@ -179,6 +184,8 @@ fn sorted(
             Some(pattern) => looked_up(keys, pattern, &element, home)?,
             None => Some(element.clone()),
         };
+        let bytes = text.as_ref().map_or(0, Bytes::len);
+        room = room.checked_sub(bytes).ok_or_else(ReplyError::reply_too_large)?;
         let refusal = || ReplyError::err("One or more scores can't be converted into double");
         let score = match &text {
             Some(text) if !by_text && !text.is_empty() => {

@@ -2,6 +2,7 @@
 
 use super::{Dice, Replica, b, words};
 use crate::kv::flow::{Head, Hearer};
+use crate::kv::parse::{Parsed, parse, resolve};
 use crate::kv::{Command, EntryBuilder, Reply};
 use crate::time::UnixMillis;
 use std::cell::RefCell;
@@ -164,5 +165,34 @@ fn more_than_fits_is_not_stored() {
             );
         }
         replica.run(super::del("kept"));
+    }
+}
+
+#[test]
+fn a_script_knows_no_command_above_the_level_of_its_entry() {
+    let mut replica = Replica::new();
+    for call in ["'setbit','k',1,1", "'pfadd','p','a'", "'object','refcount','k'", "'lolwut'"] {
+        let line = [b("EVAL"), b(&format!("return redis.call({call})")), b("0")];
+        let parsed = parse(resolve(&line).unwrap(), &line);
+        let Ok(Parsed::Data(script)) = parsed else { panic!("it is a script") };
+        for level in [6, 7] {
+            let mut entry = EntryBuilder::new(UnixMillis(replica.time)).of_level(level);
+            entry.push(&script, None);
+            let reply = replica.apply(&entry.finish()).pop().expect("a reply");
+            assert_eq!(matches!(reply, Reply::Error(_)), level == 6, "{call}: {reply:?}");
+        }
+    }
+}
+
+#[test]
+fn what_sort_and_pfmerge_go_through_has_a_limit() {
+    let mut replica = Replica::new();
+    replica.run(words("SETBIT w 8000000 1"));
+    replica.run(words(&format!("RPUSH list{}", " w".repeat(100))));
+    let merge = format!("PFMERGE all{}", " p".repeat(10_001));
+    for line in ["SORT list BY * ALPHA LIMIT 0 1 STORE kept", &merge] {
+        let mut entry = EntryBuilder::new(UnixMillis(replica.time)).of_level(7);
+        entry.push(&words(line), None);
+        assert!(matches!(replica.apply(&entry.finish())[..], [Reply::Error(_)]));
     }
 }

@@ -7,13 +7,15 @@ use super::arguments::count;
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
 use crate::kv::keys::{Keys, Run};
-use crate::kv::reply::Reply;
+use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
 use bytes::Bytes;
 use estimate::{REGISTERS, estimate, observed};
 use flag::{DENYOOM, FAST, READONLY, WRITE};
 use sketch::Sketch;
 
+/// Keys of one PFCOUNT or PFMERGE, for which all others of their group wait: more than the hours of a year.
+const MERGED_MAX: usize = 10_000;
 /// Steps of a script for which a register is raised, and for which all are gone through.
 const RAISE_STEPS: u64 = 100;
 const MERGE_STEPS: u64 = 2_000;
@@ -67,6 +69,10 @@ fn pfadd(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
 
 /// The greatest value of each register, and whether any of the sketches is dense.
 fn union(keys: &mut dyn Keys, names: &[Bytes]) -> Result<(Vec<u8>, bool), Fault> {
+    if names.len() > MERGED_MAX {
+        let text = format!("more than {MERGED_MAX} keys: merge them in several steps with PFMERGE");
+        return Err(ReplyError::err(text).into());
+    }
     let (mut registers, mut is_dense) = (vec![0; REGISTERS], false);
     for name in names {
         if let Some(sketch) = find(keys, name, MERGE_STEPS)? {
