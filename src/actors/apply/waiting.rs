@@ -29,6 +29,8 @@ pub(in crate::actors::apply) struct Waiting {
     ends: BTreeSet<(MonoMillis, Name)>,
     /// When it is looked again whether something was left at a key.
     looks: BTreeSet<(MonoMillis, Bytes)>,
+    /// The same by key: the time of who was told last counts.
+    look_at: BTreeMap<Bytes, MonoMillis>,
     /// How often something was left there in a row.
     misses: BTreeMap<Bytes, u32>,
     /// Keys at which nobody waits any more.
@@ -130,7 +132,11 @@ impl Waiting {
                 known.insert(*name);
             }
             if called.len() > before {
-                self.looks.insert((MonoMillis(now.0 + PATIENCE_MILLIS), key.clone()));
+                let at = MonoMillis(now.0 + PATIENCE_MILLIS);
+                if let Some(earlier) = self.look_at.insert(key.clone(), at) {
+                    self.looks.remove(&(earlier, key.clone()));
+                }
+                self.looks.insert((at, key.clone()));
             } else {
                 self.misses.remove(key);
             }
@@ -146,6 +152,7 @@ impl Waiting {
             keys.extend(self.looks.pop_first().map(|(_, key)| key));
         }
         for key in &keys {
+            self.look_at.remove(key);
             *self.misses.entry(key.clone()).or_default() += 1;
         }
         keys
@@ -209,6 +216,16 @@ mod tests {
         assert_eq!(waiting.take_looks(MonoMillis(PATIENCE_MILLIS)).len(), 1);
         assert_eq!(called(&mut waiting, "b", 1, 0), [1]);
         assert!(waiting.is_empty() && waiting.keys().is_empty());
+    }
+
+    #[test]
+    fn who_is_told_has_all_its_time_whoever_was_told_before() {
+        let mut waiting = Waiting::default();
+        (1..=3).for_each(|unit| keep(&mut waiting, unit, "BLPOP a 0", unit));
+        assert_eq!(called(&mut waiting, "a", 1, 0), [1]);
+        assert_eq!(called(&mut waiting, "a", 1, 19), [2]);
+        assert!(waiting.take_looks(MonoMillis(18 + PATIENCE_MILLIS)).is_empty());
+        assert_eq!(waiting.take_looks(MonoMillis(19 + PATIENCE_MILLIS)).len(), 1);
     }
 
     #[test]
