@@ -8,7 +8,7 @@ use crate::actors::router::Router;
 use crate::actors::shared::Shared;
 use crate::dashboard::Dashboard;
 use crate::ids::{GroupId, TableVersion};
-use crate::shard::{Author, ConfigCommand, ConfigReply};
+use crate::shard::{Author, ConfigCommand, ConfigRefusal, ConfigReply};
 use crate::store::home::free_bytes;
 use std::collections::BTreeMap;
 use std::sync::{Arc, PoisonError};
@@ -42,7 +42,11 @@ pub(super) async fn help(admin: Arc<Admin>, router: Router, dashboard: Dashboard
         });
         let jobs = watch.load.choose(table, node);
         if jobs != before || !table.draining.contains(&node) {
-            let trouble = change(shared, &router, ConfigCommand::Help { node, jobs }).await.err();
+            let help = ConfigCommand::Help { node, jobs };
+            // Until the cluster knows of helpers, it must at least not be given a vote.
+            let is_early = table.feature_level < help.level() && !table.draining.contains(&node);
+            let trouble =
+                change(shared, &router, if is_early { drain(shared) } else { help }).await.err();
             if let Some(why) = trouble.as_ref().filter(|_| trouble != told) {
                 tracing::warn!("this helper cannot take up its work: {why}");
             }
@@ -83,12 +87,13 @@ impl Watch {
 /// Has this node drained, and returns when it holds nothing, or in time to stop within `notice`.
 pub(super) async fn leave(shared: &Shared, router: &Router, notice: Duration) {
     let emptied = async {
-        let drain = ConfigCommand::DrainNode {
-            node: shared.node,
-            undo: false,
-            planned_on: TableVersion(0),
-        };
-        change(shared, router, drain).await?;
+        loop {
+            match config::change_newest(router, Author::Node(shared.node), drain(shared)).await {
+                Err(_) | Ok(ConfigReply::Refused(ConfigRefusal::Stale { .. })) => sleep(LOOK).await,
+                Ok(ConfigReply::Refused(refusal)) => return Err(refusal.to_string()),
+                Ok(_) => break,
+            }
+        }
         while !shared.boards().is_empty() {
             sleep(LOOK).await;
         }
@@ -101,6 +106,10 @@ pub(super) async fn leave(shared: &Shared, router: &Router, notice: Duration) {
             tracing::warn!("the notice is over before this node is empty; see `eraftctl status`")
         }
     }
+}
+
+fn drain(shared: &Shared) -> ConfigCommand {
+    ConfigCommand::DrainNode { node: shared.node, undo: false, planned_on: TableVersion(0) }
 }
 
 async fn change(shared: &Shared, router: &Router, command: ConfigCommand) -> Result<(), String> {

@@ -87,7 +87,10 @@ impl Table {
         }
         if after != *self {
             after.version = TableVersion(self.version.0 + 1);
-            if !self.has_shape_of(&after) {
+            // A helper may choose anew while an operator reads a plan.
+            let is_own_choice =
+                matches!(command, ConfigCommand::Help { node, .. } if self.draining.contains(node));
+            if !is_own_choice && !self.has_shape_of(&after) {
                 after.shaped = after.version;
             }
         }
