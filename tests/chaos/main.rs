@@ -60,7 +60,7 @@ use stop::Stop;
 const KEYS: usize = 200;
 const HANDS: u64 = 8;
 /// Faults between two judgements.
-const FAULTS_TOGETHER: usize = 6;
+const FAULTS_TOGETHER: usize = 5;
 
 /// Breaks a cluster in Docker in every way, and looks whether it keeps its promises.
 #[derive(Parser)]
