@@ -113,3 +113,31 @@ fn a_node_that_has_missed_the_password_lets_nobody_in_without_it() {
     assert!(reset.status.success(), "{}", outside::text(&reset));
     until("it is open again", || (fourth.client().line("GET k").text() == "v").then_some(()));
 }
+
+#[test]
+fn a_transaction_is_weighed_with_all_that_it_keeps() {
+    let cluster = Cluster::start_plain(gate::half());
+    let mut client = cluster.client(1);
+    let patterns: String = (0..200).map(|n| format!(" ~{n:0100}")).collect();
+    says(&mut client, &format!("ACL SETUSER app on >word +@all{patterns}"), "+OK");
+    says(&mut client, "AUTH app word", "+OK");
+    let long = "x".repeat(1 << 20);
+    for (words, most) in [(&["EVAL", "return 1", "0"][..], 1_000), (&["AUTH", &long], 130)] {
+        says(&mut client, "MULTI", "+OK");
+        let refusal = (0..most).map(|_| client.command(words)).find(|reply| reply.is_error());
+        assert!(refusal.expect("there is an end").to_string().contains("too large"));
+        says(&mut client, "EXEC", "EXECABORT");
+    }
+}
+
+#[test]
+fn a_node_that_starts_alone_can_be_looked_at_and_stopped() {
+    let mut cluster = Cluster::start_plain(gate::half());
+    cluster.stop();
+    let process = cluster.revive(1);
+    let mut client = until("it listens", || Client::connect(&cluster.plain(1)).ok());
+    until("it has read its table", || (!client.line("CLUSTER INFO").is_error()).then_some(()));
+    says(&mut client, "CLIENT LIST", "cmd=client|list");
+    client.send(&request(&[b"SHUTDOWN"])).expect("it takes commands");
+    crate::process::wait_until_gone(process, crate::talk::LIMIT);
+}

@@ -3,7 +3,7 @@
 use crate::time::MonoMillis;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// Ends by the node's monotonic clock; 0 if there never was a pause, or it was ended.
+/// Ends by the node's monotonic clock; 0 if there never was a pause, or it is over.
 #[derive(Debug, Default)]
 pub(super) struct Pause {
     writes: AtomicU64,
@@ -31,6 +31,7 @@ impl Pause {
     }
 
     pub(super) fn holds(&self, is_write: bool, now: MonoMillis) -> bool {
+        _ = self.writes.fetch_update(Relaxed, Relaxed, |end| (end <= now.0).then_some(0));
         now.0 < if is_write { &self.writes } else { &self.reads }.load(Relaxed)
     }
 }

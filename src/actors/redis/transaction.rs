@@ -1,9 +1,15 @@
 //! What a connection queues between MULTI and EXEC.
 
+use crate::kv::acl::Rights;
 use crate::kv::parse::{ConnectionCommand, Parsed, Resolved, ServerCommand, Split};
 use crate::kv::{Command, News, Reply, ReplyError};
 use crate::limits;
 use bytes::Bytes;
+
+/// What the words of a transaction may take in memory: as much as those of one command.
+const KEPT_BYTES_MAX: usize = 128 * 1024 * 1024;
+/// Rights are many short patterns, each in a buffer of its own.
+const MEMORY_PER_BYTE_OF_RIGHTS: usize = 8;
 
 /// A transaction and what it watches.
 #[derive(Default)]
@@ -22,6 +28,8 @@ struct Queue {
     shapes: Vec<Shape>,
     /// As the client wrote them.
     words: Vec<(Resolved, Vec<Bytes>)>,
+    /// What they take in memory, with the rights that EXEC will add.
+    kept_bytes: usize,
     bytes: usize,
     /// A command was refused: EXEC does nothing.
     has_failed: bool,
@@ -122,11 +130,30 @@ impl Transaction {
         }
     }
 
-    /// Keeps the words of what was just queued: rights are judged again at EXEC, and keys are tracked then.
-    pub(super) fn remember(&mut self, found: Option<Resolved>, words: &[Bytes]) {
-        if let Some(queue) = self.queue.as_mut().filter(|queue| !queue.has_failed) {
-            queue.words.extend(found.map(|found| (found, words.to_vec())));
+    /// Keeps the words of what is to be queued: rights are judged again at EXEC, and keys are tracked then.
+    pub(super) fn remember(
+        &mut self,
+        found: Option<Resolved>,
+        words: &[Bytes],
+        parsed: Parsed,
+        rights: Option<&Rights>,
+    ) -> Result<Parsed, ReplyError> {
+        let Some(queue) = self.queue.as_mut().filter(|queue| !queue.has_failed) else {
+            return Ok(parsed);
+        };
+        queue.kept_bytes += words.iter().map(|word| word.len() + size_of::<Bytes>()).sum::<usize>();
+        // See `Command::limited`.
+        if matches!(
+            parsed,
+            Parsed::Data(Command::Eval(_) | Command::Call { .. }) | Parsed::Cluster(_)
+        ) {
+            queue.kept_bytes += rights.map_or(0, Rights::bytes) * MEMORY_PER_BYTE_OF_RIGHTS;
         }
+        if queue.kept_bytes > KEPT_BYTES_MAX {
+            return Err(ReplyError::err("the transaction is too large: send it in parts"));
+        }
+        queue.words.extend(found.map(|found| (found, words.to_vec())));
+        Ok(parsed)
     }
 
     /// What is queued.

@@ -49,7 +49,8 @@ impl Connection {
         self.enrol();
     }
 
-    /// A node that does not know the users answers only what health checks and clients in search of a node ask.
+    /// A node that does not know the users answers only what health checks and clients in search of a node ask, and,
+    /// by the users that it has stored, who looks after it.
     pub(super) async fn wait_for_users(
         &mut self,
         found: Resolved,
@@ -60,7 +61,9 @@ impl Connection {
                 found.command.id,
                 Name::Ping | Name::Echo | Name::Info | Name::Command | Name::Sentinel
             )
-            || matches!(found.spec().name, "setinfo" | "setname");
+            || matches!(found.spec().name, "setinfo" | "setname")
+            || is_upkeep(found)
+                && self.shared.routing().is_some_and(|own| !own.table().lacks_settings());
         let patience = match found.command.id {
             Name::Ping => Duration::ZERO,
             _ if is_harmless => SHORT_PATIENCE,
@@ -141,4 +144,14 @@ impl Connection {
         self.show_user();
         Ok(())
     }
+}
+
+/// Whether it is about this node alone, and no key.
+fn is_upkeep(found: Resolved) -> bool {
+    matches!(
+        (found.command.name, found.spec().name),
+        ("shutdown" | "role" | "time", _)
+            | ("client", "list" | "id" | "info")
+            | ("cluster", "info" | "nodes" | "slots" | "shards" | "myid")
+    )
 }

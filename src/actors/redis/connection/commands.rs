@@ -53,8 +53,10 @@ impl Connection {
             let is_queued = self.transaction.is_open()
                 && (is_rejected || !found.is_some_and(ends_or_stands_in_a_queue));
             let has_reply = if is_queued {
+                let rights = self.caller.login.limits();
+                let parsed = parsed
+                    .and_then(|parsed| self.transaction.remember(found, words, parsed, rights));
                 batch.turn.ready(self.queue(parsed));
-                self.transaction.remember(found, words);
                 true
             } else {
                 self.carry_out(parsed, (found, words), &mut batch, inlet, output).await?
