@@ -9,7 +9,7 @@ const MIB: u64 = 1024 * 1024;
 /// With less a node may be killed by large values.
 pub const MEMORY_MIN: u64 = 512 * MIB;
 /// From so much on every part has its full size, and only the caches grow further.
-const MEMORY_FULL: u64 = 1536 * MIB;
+const MEMORY_FULL: u64 = 1600 * MIB;
 /// The row cache has it earlier: a row that is missing there costs several times as much.
 const ROW_CACHE_FULL: u64 = 896 * MIB;
 /// So has the overlay: a row that is changed again while it is there is stored once.
@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn the_parts_are_less_than_the_whole() {
-        for mib in [512, 600, 896, 1_024, 1_536, 2_048, 3_000, 4_096, 100_000] {
+        for mib in [512, 600, 896, 1_024, 1_536, 1_600, 2_048, 3_000, 4_096, 100_000] {
             let budgets = Budgets::of(mib * MIB);
             let sum = sum(&budgets) / MIB;
             assert!(sum < mib, "{sum} MiB of {mib}: {budgets:?}");

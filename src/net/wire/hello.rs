@@ -169,7 +169,7 @@ mod tests {
             |oldest, newest| Hello { oldest, newest, ..hello() }.common_protocol(PROTOCOL_OLDEST);
         assert_eq!(with(PROTOCOL_OLDEST, PROTOCOL_OLDEST), Some(PROTOCOL_OLDEST));
         assert_eq!(with(1, 1), None, "its frames look different");
-        assert_eq!(with(0, 9), Some(PROTOCOL_NEWEST));
+        assert_eq!(with(0, 99), Some(PROTOCOL_NEWEST));
         assert_eq!(with(PROTOCOL_NEWEST + 1, 99), None);
         assert_eq!(with(0, 0), None);
         let released = Hello { oldest: 4, newest: 4, ..hello() };

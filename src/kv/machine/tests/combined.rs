@@ -187,10 +187,10 @@ fn a_script_knows_no_command_above_the_level_of_its_entry() {
 #[test]
 fn what_sort_and_pfmerge_go_through_has_a_limit() {
     let mut replica = Replica::new();
-    replica.run(words("SETBIT w 8000000 1"));
+    replica.run(words(&format!("HSET w f {}", "x".repeat(900_000))));
     replica.run(words(&format!("RPUSH list{}", " w".repeat(100))));
     let merge = format!("PFMERGE all{}", " p".repeat(10_001));
-    for line in ["SORT list BY * ALPHA LIMIT 0 1 STORE kept", &merge] {
+    for line in ["SORT list BY *->f ALPHA LIMIT 0 1 STORE kept", &merge] {
         let mut entry = EntryBuilder::new(UnixMillis(replica.time)).of_level(7);
         entry.push(&words(line), None);
         assert!(matches!(replica.apply(&entry.finish())[..], [Reply::Error(_)]));
