@@ -40,7 +40,7 @@ fn a_corrupt_tail() {
     // The last batch looks like one that a power cut tore; it comes back from the others.
     all_is_there(&cluster, 1, SMALL);
     all_is_there(&cluster, 2, SMALL);
-    cluster.wait_until_whole(Duration::from_secs(30));
+    repaired(&cluster, SMALL);
 }
 
 #[test]

@@ -765,11 +765,12 @@ async fn build(seed: GroupSeed, generation: Generation) -> Result<Core, BuildErr
         );
     }
     if opened.applied.index > recovered.last {
-        return Err(BuildError::Final(format!(
-            "the state is at {}, ahead of the log's end {}: the log has lost entries; start this \
-             node with an empty data directory, and the group gives it everything again",
-            opened.applied.index, recovered.last
-        )));
+        // Only what was synced is applied: the tail that looked torn was damaged.
+        tracing::error!(
+            %group, applied = %opened.applied.index, log = %recovered.last,
+            "the state is ahead of the log's end: the log has lost entries. Look after this disk"
+        );
+        return Err(BuildError::Forgotten(disk));
     }
     let node = seed.shared.node;
     let random = getrandom::u64().map_err(|error| error.to_string())?;
