@@ -63,7 +63,7 @@ impl Counters {
                     Err(ClientError::NotDone(_)) => {}
                     Err(_) => self.perhaps += 1,
                 }
-                tokio::time::sleep(Duration::from_millis(2)).await;
+                tokio::time::sleep(stop.until_beat()).await;
             }
         });
     }
@@ -82,7 +82,7 @@ impl Counters {
             if stop.told() {
                 return;
             }
-            std::thread::sleep(Duration::from_millis(2));
+            std::thread::sleep(stop.until_beat());
             let Some(open) = connection.as_mut() else {
                 connection = client.get_connection().ok();
                 continue;

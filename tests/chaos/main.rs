@@ -71,6 +71,9 @@ struct Arguments {
     /// Where chance begins; another one each time, unless it is given.
     #[arg(long)]
     seed: Option<u64>,
+    /// Each client sends once in so many milliseconds, all at the same moment. With 100, several runs share a machine.
+    #[arg(long, value_name = "MS", default_value_t = 2)]
+    beat: u64,
     /// Only these faults, by name.
     #[arg(long, value_delimiter = ',')]
     only: Vec<String>,
@@ -102,7 +105,7 @@ fn run(arguments: &Arguments, seed: u64) {
     let cluster = Cluster::start(arguments.control.as_deref(), arguments.from.as_deref());
     let nodes = cluster.nodes.clone();
     let mut nemesis = Nemesis::new(cluster, Chance::new(seed, 0), &arguments.only);
-    let mut clients = Clients::new(&nodes, seed);
+    let mut clients = Clients::new(&nodes, seed, Duration::from_millis(arguments.beat));
     if arguments.from.is_some() {
         clients.work(&nodes, Uses::Strings, || nemesis.upgrade());
     }
@@ -137,10 +140,11 @@ struct Clients {
     pairs: Pairs,
     counters: Vec<Counters>,
     commands: AtomicU64,
+    beat: Duration,
 }
 
 impl Clients {
-    fn new(nodes: &Nodes, seed: u64) -> Self {
+    fn new(nodes: &Nodes, seed: u64, beat: Duration) -> Self {
         Self {
             hands: (1..=HANDS).map(|number| Hand::new(number, seed)).collect(),
             ledger: Ledger::new(KEYS),
@@ -148,12 +152,13 @@ impl Clients {
             pairs: Pairs::default(),
             counters: [Kind::Native, Kind::Cluster].map(|kind| Counters::new(kind, nodes)).into(),
             commands: AtomicU64::new(0),
+            beat,
         }
     }
 
     /// Lets all of them work while something is done.
     fn work(&mut self, nodes: &Nodes, uses: Uses, during: impl FnOnce()) {
-        let (stop, begun) = (Stop::new(), self.ledger.begun);
+        let (stop, begun) = (Stop::with_beat(self.beat), self.ledger.begun);
         thread::scope(|scope| {
             let (stop, commands) = (&stop, &self.commands);
             for hand in &mut self.hands {

@@ -3,7 +3,6 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread::{Scope, sleep};
-use std::time::Duration;
 
 use crate::nodes::Nodes;
 use crate::queue::with_client;
@@ -38,15 +37,18 @@ fn exec(client: &mut Client, lines: [&str; 4]) -> std::io::Result<Reply> {
 impl Pairs {
     pub(crate) fn work<'a>(&'a self, scope: &'a Scope<'a, '_>, nodes: &'a Nodes, stop: &'a Stop) {
         for worker in 0..WORKERS {
-            scope.spawn(move || with_client(nodes, worker, stop, |client| self.raise(client)));
-            scope.spawn(move || {
-                with_client(nodes, worker, stop, |client| self.look(client).is_some())
-            });
+            for raises in [true, false] {
+                scope.spawn(move || {
+                    with_client(nodes, worker, stop, |client| {
+                        sleep(stop.until_beat());
+                        if raises { self.raise(client) } else { self.look(client).is_some() }
+                    })
+                });
+            }
         }
     }
 
     fn raise(&self, client: &mut Client) -> bool {
-        sleep(Duration::from_millis(2));
         let reply = exec(client, RAISE);
         match &reply {
             Ok(Reply::Array(both)) => {
@@ -79,7 +81,6 @@ impl Pairs {
 
     /// What both are; `None` if the connection has ended.
     fn look(&self, client: &mut Client) -> Option<u64> {
-        sleep(Duration::from_millis(2));
         let before = self.highest.load(Ordering::Relaxed);
         let Reply::Array(both) = exec(client, LOOK).ok()? else { return Some(0) };
         assert_eq!(both[0].to_string(), both[1].to_string(), "they were raised together");

@@ -46,12 +46,12 @@ impl Queue {
 
     fn put(&self, nodes: &Nodes, first: u16, stop: &Stop) {
         with_client(nodes, first, stop, |client| {
+            sleep(stop.until_beat());
             let token = {
                 let mut heard = self.heard();
                 heard.next += 1;
                 heard.next.to_string()
             };
-            sleep(Duration::from_millis(2));
             let reply = client.try_command(&[b"RPUSH", KEY.as_bytes(), token.as_bytes()]);
             let mut heard = self.heard();
             match &reply {

@@ -72,6 +72,7 @@ impl Hand {
                 thread::sleep(Duration::from_millis(20));
                 continue;
             };
+            thread::sleep(stop.until_beat());
             let steps = (0..=self.chance.below(TOGETHER)).map(|_| self.choose(keys)).collect();
             self.client = self.send(client, steps, begun, all);
         }
