@@ -14,9 +14,10 @@
 //! | 5 | replies of any size: `Command::Within`, `Work::Piece`; limits of what sets have together; `Command::Compare` |
 //! | 6 | DUMP, RESTORE; backups: `Command::Save`, `Work::Hold` |
 //! | 7 | bitmaps, HyperLogLog, geo, fields that expire; `Command::Call`, `Limited`, `ScriptCommand::Function`, `Item::Functions`; entries of version 5; `ConfigCommand::Help`; `AdminRequest::Vitals`, `Samples` between nodes; users and settings: `ConfigCommand::Configure`, `ConfigQuery::WithSettings`, tables with settings; `PeerMessage::Ports` |
+//! | 8 | entries of version 6 |
 
 /// The newest level that this program knows.
-pub const LEVEL_NEWEST: u32 = 7;
+pub const LEVEL_NEWEST: u32 = 8;
 /// The level from which on large rows are packed on disk (`store::state`).
 pub const PACKED_LEVEL: u32 = 2;
 /// The level from which on there are users and settings, and nodes tell each other which keys change.
