@@ -8,7 +8,7 @@ use crate::shard::{Settings, Table, TableStamp, USER_PREFIX};
 use crate::time::MonoMillis;
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
@@ -65,6 +65,10 @@ impl Default for Policy {
 #[derive(Debug, Default)]
 pub(crate) struct Policies {
     known: Mutex<Known>,
+    /// These three follow from `known`.
+    has_any: AtomicBool,
+    is_confirmed: AtomicBool,
+    doubt_until: AtomicU64,
     /// Raised with each change, so that connections can keep a copy.
     revision: AtomicU64,
     /// Told of each change. For one waiter.
@@ -115,11 +119,14 @@ impl Policies {
             self.revision.fetch_add(1, Ordering::Release);
             self.changed.notify_one();
         }
+        self.publish(&known);
     }
 
     /// The config group has said that this is its newest version.
     pub(crate) fn confirm(&self, newest: TableVersion) {
-        self.known().confirmed = Some(newest);
+        let mut known = self.known();
+        known.confirmed = Some(newest);
+        self.publish(&known);
     }
 
     /// A peer has this table. Changes of settings are brought at once to all that are there, so a newer table is a
@@ -131,19 +138,27 @@ impl Policies {
         }
         if known.stamp < Some(stamp) && now.since(known.reunited) < DOUBT_MILLIS {
             known.offered = Some((stamp, now));
+            self.publish(&known);
         }
+    }
+
+    /// Tells those who ask with each command, and so take no lock.
+    fn publish(&self, known: &Known) {
+        let is_confirmed =
+            known.stamp.zip(known.confirmed).is_some_and(|(own, newest)| own.version >= newest);
+        let newer = known.offered.filter(|(stamp, _)| known.stamp < Some(*stamp));
+        self.doubt_until.store(newer.map_or(0, |(_, at)| at.0 + DOUBT_MILLIS), Ordering::Release);
+        self.is_confirmed.store(is_confirmed, Ordering::Release);
+        self.has_any.store(known.stamp.is_some(), Ordering::Release);
     }
 
     /// Whether nothing is missing of what was changed before this process began.
     pub(crate) fn is_confirmed(&self) -> bool {
-        let known = self.known();
-        known.stamp.zip(known.confirmed).is_some_and(|(own, newest)| own.version >= newest)
+        self.is_confirmed.load(Ordering::Acquire)
     }
 
     /// Whether none are known, or a peer may know newer ones.
     pub(crate) fn is_behind(&self, now: MonoMillis) -> bool {
-        let known = self.known();
-        let offered = known.offered.filter(|(_, at)| now.since(*at) < DOUBT_MILLIS);
-        known.stamp.is_none() || known.stamp < offered.map(|(stamp, _)| stamp)
+        !self.has_any.load(Ordering::Acquire) || now.0 < self.doubt_until.load(Ordering::Acquire)
     }
 }
