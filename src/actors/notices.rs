@@ -4,8 +4,9 @@
 use crate::actors::board::Board;
 use crate::actors::peers::frames_of;
 use crate::actors::shared::Shared;
+use crate::actors::tallies::{self, Counter};
 use crate::ids::{GroupId, Index, NodeId};
-use crate::kv::{EventClasses, Interest, News, Notices, Question};
+use crate::kv::{Calls, EventClasses, Interest, News, Notices, Question};
 use crate::net::message::{PeerMessage, PortMessage, Tally};
 use crate::shard::Table;
 use bytes::Bytes;
@@ -16,15 +17,18 @@ pub(super) fn interest(shared: &Shared) -> Interest {
     Interest {
         events: EventClasses::from_bits(shared.policies.events.load(Relaxed)),
         changes: shared.trackers.is_any() || shared.feeds.is_any(),
+        calls: shared.monitors.is_any(),
     }
 }
 
 /// Passes on what a state machine has noted.
 pub(super) fn spread(shared: &Shared, group: GroupId, index: Index, notices: Notices) {
-    let counts = [notices.hits, notices.misses, notices.expired, notices.expired_fields];
-    for (sum, count) in shared.key_counts.iter().zip(counts).filter(|(_, count)| *count > 0) {
-        sum.fetch_add(count, Relaxed);
-    }
+    Counter::Hits.add_some(notices.hits);
+    Counter::Misses.add_some(notices.misses);
+    Counter::ExpiredKeys.add_some(notices.expired);
+    Counter::ExpiredFields.add_some(notices.expired_fields);
+    Counter::SweepsCut.add_some(notices.sweeps_cut);
+    tell_calls(shared, group, index, notices.calls);
     if !notices.events.is_empty() {
         let classes = interest(shared).events;
         publish(shared, notices.events.iter().flat_map(|event| classes.news(event)).collect());
@@ -38,6 +42,22 @@ pub(super) fn spread(shared: &Shared, group: GroupId, index: Index, notices: Not
                 shared.feeds.end(node);
             }
         }
+    }
+}
+
+fn tell_calls(shared: &Shared, group: GroupId, index: Index, calls: Calls) {
+    for ((found, end), times) in calls.counts {
+        tallies::count_in_script(found, end, times);
+    }
+    for (code, times) in calls.errors {
+        tallies::count_errors(&code, times);
+    }
+    for found in calls.flushes {
+        let name = found.command.name.to_ascii_uppercase();
+        tracing::info!(target: "audit", %group, entry = %index, "{name} by a script");
+    }
+    for (database, words) in calls.shown {
+        shared.monitors.show(database, "lua", words.iter().map(|word| &word[..]));
     }
 }
 
@@ -85,6 +105,7 @@ pub(super) fn hear(shared: &Shared, from: NodeId, number: u64, message: PortMess
             }
             Vec::new()
         }
+        PortMessage::Use(key) => shared.uses.of(&key).into(),
         PortMessage::Follow(mut groups) => {
             groups.retain(|group| {
                 shared.replica(*group).is_some_and(|it| keeps_up(shared, &it.board))

@@ -51,6 +51,8 @@ pub struct DiskNews {
     pub(super) ages: Mutex<Ages>,
     /// A process was heard of that nobody here knew: that has to be kept.
     pub boots: Notify,
+    /// Bytes of the log's files. Written by the warden.
+    pub log_bytes: AtomicU64,
     /// What the log thread is doing. Written by it.
     pub pulse: LogPulse,
 }

@@ -2,6 +2,7 @@
 
 use crate::actors::clocks::PeerClocks;
 use crate::actors::identity::Links;
+use crate::actors::tallies::Counter;
 use crate::codec;
 use crate::ids::NodeId;
 use crate::net::message::PeerMessage;
@@ -101,6 +102,12 @@ impl Peers {
         self.handle(peer).ok()?.protocol()
     }
 
+    /// Bytes that wait on this lane to all peers.
+    pub fn queued_bytes(&self, lane: Lane) -> u64 {
+        let peers = self.handles.read().expect("no panic while held");
+        peers.values().map(|handle| handle.queued_bytes(lane) as u64).sum()
+    }
+
     /// Queues a frame. Never waits.
     ///
     /// # Errors
@@ -110,7 +117,11 @@ impl Peers {
         if !handle.is_connected() {
             return Err(SendError::NotConnected);
         }
-        handle.send(lane, codec::encode(frame))
+        let frame = codec::encode(frame);
+        if lane != Lane::Control {
+            Counter::ReplicatedOut.add(frame.len());
+        }
+        handle.send(lane, frame)
     }
 
     /// Queues a message on the control lane.
@@ -126,6 +137,7 @@ impl Peers {
     /// # Errors
     /// When the peer is not connected.
     pub async fn send_bulk(&self, peer: NodeId, frame: Vec<u8>) -> Result<(), SendError> {
+        Counter::ReplicatedOut.add(frame.len());
         self.handle(peer)?.send_wait(Lane::Bulk, frame).await
     }
 }

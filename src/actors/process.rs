@@ -12,6 +12,16 @@ pub(super) fn resident_bytes() -> u64 {
     pages * page.and_then(|page| u64::try_from(page).ok()).unwrap_or(4096)
 }
 
+/// Seconds that the first thread has worked, in the system and in the program.
+pub(super) fn main_thread_seconds() -> Option<[f64; 2]> {
+    let text =
+        std::fs::read_to_string(format!("/proc/self/task/{}/stat", std::process::id())).ok()?;
+    let per_second = nix::unistd::sysconf(nix::unistd::SysconfVar::CLK_TCK).ok()?? as f64;
+    // Counted from the end of its name, which may have blanks; see proc_pid_stat(5).
+    let field = |place| text.rsplit_once(") ")?.1.split(' ').nth(place)?.parse::<f64>().ok();
+    Some([field(12)? / per_second, field(11)? / per_second])
+}
+
 /// How many file descriptors this process may have, and who gets them.
 ///
 /// Clients must never take what the log and the store need: a file that cannot be opened ends the node, and

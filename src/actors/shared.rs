@@ -10,6 +10,7 @@ use crate::actors::hub::Hub;
 use crate::actors::identity::Kinship;
 use crate::actors::liveness::{Health, Watch};
 use crate::actors::mailbox::{self, Undelivered};
+use crate::actors::monitors::Monitors;
 use crate::actors::parts::{Closing, DiskNews, Finding, Life, Moving, Requests};
 use crate::actors::peers::{Peers, frames_of};
 use crate::actors::policy::Policies;
@@ -17,6 +18,7 @@ use crate::actors::savings::Savings;
 use crate::actors::secretaries::Secretaries;
 use crate::actors::snapshots::Transfers;
 use crate::actors::trackers::Trackers;
+use crate::actors::uses::Uses;
 use crate::age::Ages;
 use crate::budgets::Budgets;
 use crate::ids::{GroupId, Incarnation, NodeId, Term};
@@ -68,8 +70,10 @@ pub struct Shared {
     pub(crate) trackers: Trackers,
     /// Nodes that are told which keys change here.
     pub(crate) feeds: Feeds,
-    /// Keys found, keys missed, keys expired and fields expired. Written by the apply threads.
-    pub(crate) key_counts: [AtomicU64; 4],
+    /// Clients that are shown all commands.
+    pub(super) monitors: Monitors,
+    /// When and how often clients use keys. Written by their connections.
+    pub(super) uses: Uses,
     /// How far replicas are that are compared.
     pub(crate) comparisons: Comparisons,
     /// Replicas that are being backed up.
@@ -104,7 +108,8 @@ impl Shared {
             policies: Policies::default(),
             trackers: Trackers::default(),
             feeds: Feeds::default(),
-            key_counts: Default::default(),
+            monitors: Monitors::default(),
+            uses: Uses::default(),
             comparisons: Comparisons::default(),
             savings: Savings::default(),
             secretaries: Secretaries::default(),

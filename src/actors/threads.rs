@@ -13,6 +13,7 @@ use crate::actors::notices;
 use crate::actors::readings::Readings;
 use crate::actors::saving;
 use crate::actors::shared::Shared;
+use crate::actors::tallies::Counter;
 use crate::age::Reach;
 use crate::ids::{ClusterId, Generation, GroupId, Incarnation, Index, ReadyNumber};
 use crate::kv::{Interest, Moment, Notices};
@@ -30,6 +31,7 @@ use crate::store::wal::{
 use crate::time::MonoMillis;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
+use std::time::Instant;
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// What ends the process: the text says why.
@@ -309,6 +311,8 @@ pub(super) struct NodeSink {
     metrics: ApplyMetrics,
     /// What its overlay adds to the metric of all.
     overlay_bytes: usize,
+    /// When the work began of which notices come next.
+    began: Instant,
     fatal: Fatal,
 }
 
@@ -324,7 +328,17 @@ impl NodeSink {
         let (waiting, metrics) = (VecDeque::new(), ApplyMetrics::new());
         let askers = shared.clone();
         let readings = Readings::new(Arc::new(move |to, answer| askers.deliver(to, vec![answer])));
-        Self { shared, state, waiting, tables, readings, metrics, overlay_bytes: 0, fatal }
+        Self {
+            shared,
+            state,
+            waiting,
+            tables,
+            readings,
+            metrics,
+            overlay_bytes: 0,
+            began: Instant::now(),
+            fatal,
+        }
     }
 }
 
@@ -339,10 +353,14 @@ impl ApplySink for NodeSink {
     }
 
     fn interest(&mut self) -> Interest {
+        self.began = Instant::now();
         notices::interest(&self.shared)
     }
 
     fn notices(&mut self, group: GroupId, index: Index, notices: Notices) {
+        if notices.expired + notices.expired_fields > 0 {
+            Counter::ExpiryNanos.add_time(self.began.elapsed());
+        }
         notices::spread(&self.shared, group, index, notices);
     }
 

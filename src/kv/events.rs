@@ -1,6 +1,7 @@
 //! What happens to keys, for those who listen: key events (`notify-keyspace-events`), the keys that
 //! clients may have cached, and counts for INFO. No part of the replicated state.
 
+use super::calls::Calls;
 use super::pubsub::News;
 use crate::database;
 use bytes::Bytes;
@@ -106,6 +107,8 @@ pub struct Interest {
     pub events: EventClasses,
     /// Which keys change.
     pub changes: bool,
+    /// The words of the commands of scripts.
+    pub calls: bool,
 }
 
 /// What a machine has noted.
@@ -125,6 +128,10 @@ pub struct Notices {
     pub expired: u64,
     /// The same for fields of hashes.
     pub expired_fields: u64,
+    /// Entries that had to leave expired keys to the next one.
+    pub sweeps_cut: u64,
+    /// What scripts have asked for.
+    pub calls: Calls,
 }
 
 #[cfg(test)]

@@ -8,7 +8,7 @@ use super::glob;
 use super::reply::{Reply, ReplyError};
 use crate::ids::Bucket;
 use crate::limits::BUCKETS;
-use crate::rdb::Writer;
+use crate::rdb::{self, Writer};
 use crate::shard::BucketRange;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -95,6 +95,14 @@ impl FunctionCommand {
 #[must_use]
 pub fn no_library() -> ReplyError {
     ReplyError::err("Library not found")
+}
+
+/// The dump file that holds what FUNCTION DUMP answered.
+///
+/// # Errors
+/// When that is damaged.
+pub fn file_of(dump: &Bytes) -> Result<Bytes, ReplyError> {
+    rdb::as_file(dump).map(Bytes::from).map_err(|error| ReplyError::err(error.to_string()))
 }
 
 /// All libraries.

@@ -10,6 +10,7 @@
 
 pub mod acl;
 mod answer;
+mod calls;
 mod command;
 pub mod decimal;
 mod entry;
@@ -36,6 +37,7 @@ mod types;
 mod whole;
 mod words;
 
+pub use calls::{Calls, End};
 pub use command::{
     Command, Condition, Deadline, Describe, ExpireCondition, Expiry, GetExpiry, ScanPage, TtlUnit,
 };
@@ -45,7 +47,7 @@ pub use events::{EventClasses, Interest, KeyEvent, Notices};
 pub use hash::{HASH_BITS, key_hash};
 pub use machine::{
     ApplyError, Cut, DamagedRow, Genesis, Machine, MachineStats, Moment, OpenError, PageError,
-    Rehearsal, Saved, StateDigest,
+    Programs, Rehearsal, Saved, StateDigest,
 };
 pub use pubsub::{News, Question, Topic};
 pub use reply::{Redirect, Reply, ReplyError};

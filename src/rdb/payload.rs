@@ -1,7 +1,7 @@
 //! What DUMP answers: a value's type and the value, then the version of the format and a checksum.
 
 use super::source::{array, byte, text};
-use super::{LIBRARY, RdbError, VERSION_NEWEST};
+use super::{LIBRARY, RdbError, VERSION_NEWEST, VERSION_OF_FUNCTIONS};
 use bytes::Bytes;
 use crc::{CRC_64_REDIS, Crc, Table};
 
@@ -47,6 +47,17 @@ pub fn libraries(payload: &Bytes, bytes_max: usize) -> Result<Vec<Bytes>, RdbErr
         texts.push(text);
     }
     Ok(texts)
+}
+
+/// What FUNCTION DUMP answered, as a dump file.
+///
+/// # Errors
+/// When it is damaged.
+pub fn as_file(payload: &Bytes) -> Result<Vec<u8>, RdbError> {
+    let head = format!("REDIS{VERSION_OF_FUNCTIONS:04}");
+    let mut file = [head.as_bytes(), &content(payload)?, &[0xff]].concat();
+    file.extend(CHECKSUM.checksum(&file).to_le_bytes());
+    Ok(file)
 }
 
 fn content(payload: &Bytes) -> Result<Bytes, RdbError> {

@@ -3,9 +3,11 @@
 use crate::cluster::Cluster;
 use crate::gate;
 use crate::outside::Redis;
+use crate::reply::Reply;
 use crate::resp::{Client, request};
 use crate::talk::{next, says, until};
 use eraft::kv::spec::{Found, MISSING};
+use eraft::rdb::{DumpFile, Record};
 use std::collections::BTreeSet;
 
 /// What `COMMAND LIST` of Redis 7.2 has more than that of 7.0, with which tests compare.
@@ -32,13 +34,23 @@ fn each_command_of_redis_is_served_or_stands_in_the_manual_with_a_reason() {
 }
 
 #[test]
-fn each_setting_of_redis_can_be_read() {
+fn each_setting_and_each_field_of_info_of_redis_can_be_read() {
     let Some(redis) = Redis::start() else { return };
     let ours = Cluster::shared().client(1).line("CONFIG GET *");
     let theirs = Client::connect(&redis.address).expect("it listens").line("CONFIG GET *");
     let missing: Vec<_> =
         theirs.items().iter().step_by(2).filter(|name| ours.get(&name.text()).is_none()).collect();
     assert!(theirs.items().len() > 300 && missing.is_empty(), "{missing:?}");
+    says(
+        &mut Cluster::shared().client(1),
+        "CONFIG GET key-load-delay watchdog*",
+        r#"["key-load-delay", "0"]"#,
+    );
+    let ours = Cluster::shared().client(1).line("INFO").text();
+    let theirs = Client::connect(&redis.address).expect("it listens").line("INFO").text();
+    let names = theirs.lines().filter_map(|line| Some(line.split_once(':')?.0));
+    let missing: Vec<_> = names.filter(|name| !ours.contains(&format!("\n{name}:"))).collect();
+    assert!(theirs.lines().count() > 150 && missing.is_empty(), "{missing:?}");
 }
 
 #[test]
@@ -81,6 +93,65 @@ fn what_clients_do_is_counted_and_shown_without_passwords() {
     says(&mut client, "LATENCY LATEST", r#"["command", :"#);
     says(&mut client, "LATENCY GRAPH command", "#");
     says(&mut client, "WAITAOF 1 0 0", "[:1, :0]");
+    what_scripts_and_transactions_do_is_counted(&cluster);
+}
+
+fn what_scripts_and_transactions_do_is_counted(cluster: &Cluster) {
+    let (mut client, mut monitor) = (cluster.client(1), cluster.client(1));
+    says(&mut monitor, "MONITOR", "+OK");
+    let script = "redis.pcall('lpop', 'k') redis.pcall('lpop') redis.call('flushall')";
+    client.command(&["EVAL", script, "0"]);
+    for shown in [r#""EVAL""#, r#"[0 lua] "lpop" "k""#, r#"[0 lua] "flushall""#] {
+        let seen = monitor.read().expect("a line").text();
+        assert!(seen.contains(shown), "{seen}");
+    }
+    let log = || std::fs::read_to_string(cluster.folder.join("node-1/log")).expect("a log");
+    until("it is audited", || log().contains("FLUSHALL by a script").then_some(()));
+    for line in ["MULTI", "HLEN k", "DISCARD", "MULTI", "SET k v", "HLEN k", "EXEC"] {
+        client.line(line);
+    }
+    let info = client.line("INFO everything").text();
+    for (start, end) in [
+        ("cmdstat_lpop:calls=1,", "rejected_calls=1,failed_calls=1"),
+        ("cmdstat_hlen:calls=1,", "rejected_calls=0,failed_calls=1"),
+        ("errorstat_WRONGTYPE", "=2"),
+        ("number_of_cached_scripts", ":2"),
+    ] {
+        assert!(
+            info.lines().any(|line| line.starts_with(start) && line.ends_with(end)),
+            "{start} in {info}"
+        );
+    }
+    client.command(&[
+        "FUNCTION",
+        "LOAD",
+        "#!lua name=l\nredis.register_function('f', function() end)",
+    ]);
+    says(&mut client, "SYNC", "eraftctl backup");
+    says(&mut client, "REPLCONF rdb-filter-only functions", "+OK");
+    let Reply::Bulk(file) = client.line("SYNC") else { panic!("no file") };
+    let mut file = DumpFile::new(&file[..]).expect("a dump");
+    assert!(matches!(file.next_record(), Ok(Some(Record::Functions(_)))));
+    assert!(matches!(file.next_record(), Ok(None)));
+}
+
+#[test]
+fn the_use_of_a_key_is_known_at_every_node() {
+    let cluster = Cluster::shared();
+    let (mut user, mut asker) = (cluster.client(1), cluster.client(2));
+    let many = format!("MGET{}", " much-used".repeat(5_000));
+    let mut frequency =
+        || asker.line("OBJECT FREQ much-used").text().parse::<u8>().expect("a number");
+    says(&mut user, "SET much-used v", "+OK");
+    says(&mut user, "CLIENT NO-TOUCH ON", "+OK");
+    user.line(&many);
+    assert!(frequency() < 20);
+    says(&mut user, "CLIENT NO-TOUCH OFF", "+OK");
+    user.line(&many);
+    assert!(frequency() > 20);
+    says(&mut asker, "MULTI", "+OK");
+    says(&mut asker, "OBJECT IDLETIME much-used", "+QUEUED");
+    says(&mut asker, "EXEC", "[:");
 }
 
 #[test]

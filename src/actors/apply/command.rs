@@ -4,7 +4,7 @@ use crate::actors::group::event::{Applied, ApplyItem, ReplyTo};
 use crate::actors::snapshots::View;
 use crate::ids::{Epoch, Generation, GroupId, Index};
 use crate::kv::migration::Moves;
-use crate::kv::{Genesis, Interest, Moment, Notices};
+use crate::kv::{Genesis, Interest, Moment, Notices, Programs};
 use crate::net::message::{Answer, UnitId, Wanted};
 use crate::raft::{Membership, SnapshotMeta};
 use crate::rows::RowGeneration;
@@ -145,6 +145,8 @@ pub struct Stats {
     pub buckets: u32,
     /// Sessions remembered.
     pub sessions: u64,
+    /// Scripts and functions.
+    pub programs: Programs,
 }
 
 /// What a data group owns and what moves, as one replica has applied it.

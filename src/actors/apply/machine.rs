@@ -193,6 +193,7 @@ impl Machine {
                     bytes: stats.bytes,
                     buckets: stats.buckets,
                     sessions: stats.sessions,
+                    programs: stats.programs,
                 }
             }
         }

@@ -7,6 +7,7 @@ use super::intake::IntakeStep;
 use super::message::{Arrival, GroupMessage};
 use crate::actors::apply::ApplyCommand;
 use crate::actors::snapshots;
+use crate::actors::tallies::Counter;
 use crate::ids::NodeId;
 use crate::net::message::SnapshotFrame;
 use crate::raft::{self, SnapshotMeta};
@@ -77,6 +78,7 @@ impl GroupActor {
                     let Some(installed) = transfer.run().await else { return };
                     if installed {
                         metrics.snapshots_sent.increment(1);
+                        Counter::SnapshotsSent.add(1);
                     } else {
                         metrics.snapshots_failed.increment(1);
                     }

@@ -9,6 +9,7 @@ use crate::actors::group::event::Event;
 use crate::actors::metrics::{self, LivenessMetrics};
 use crate::actors::shared::Shared;
 use crate::actors::supervision::{Restarts, guarded};
+use crate::actors::tallies::Counter;
 use crate::actors::threads::LogHandle;
 use crate::ids::{BootId, GroupId, NodeId};
 use crate::limits;
@@ -19,6 +20,7 @@ use actix::prelude::*;
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Instant;
 
 /// Elections of one node's groups begin within so many ticks …
 const SPREAD_TICKS: usize = 2;
@@ -71,6 +73,12 @@ impl Warden {
     }
 
     fn step(&mut self) {
+        let began = Instant::now();
+        self.tick();
+        Counter::TickNanos.add_time(began.elapsed());
+    }
+
+    fn tick(&mut self) {
         let shared = &self.seed.shared;
         let now = shared.mono();
         let disk = self.disk.step(now, shared.disk.pulse.look(now));
@@ -108,6 +116,7 @@ impl Warden {
             }
         }
         if self.ticks.is_multiple_of(limits::METRICS_TICKS) {
+            shared.disk.log_bytes.store(self.seed.log.reader().bytes(), Relaxed);
             self.metrics.awake.set(metrics::as_f64(shared.life.awake.load(Relaxed)));
             self.metrics.leases.set(f64::from(u8::from(shared.requests.on_leases.load(Relaxed))));
             self.metrics.leased.absolute(shared.requests.served_on_leases.load(Relaxed));

@@ -13,6 +13,7 @@ use crate::actors::old_disk;
 use crate::actors::poller::{Poller, PollerMessage};
 use crate::actors::router::{Router, worker_of};
 use crate::actors::shared::Shared;
+use crate::actors::tallies::Counter;
 use crate::age::Memory;
 use crate::codec;
 use crate::ids::{Era, GroupId, Incarnation, NodeId};
@@ -306,6 +307,9 @@ impl Inbound for NodeInbound {
 
     fn frames(&self, from: NodeId, lane: Lane, frames: Vec<Bytes>) {
         self.shared.peers.received.fetch_add(frames.len() as u64, Relaxed);
+        if lane != Lane::Control {
+            Counter::ReplicatedIn.add(frames.iter().map(Bytes::len).sum());
+        }
         match lane {
             Lane::Raft => self.raft(from, &frames),
             Lane::Control => {

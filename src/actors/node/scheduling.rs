@@ -6,6 +6,7 @@
 //! waits until the running one has finished its slice or sleeps, so that what arrives meanwhile is handled
 //! together. Where a processor is idle, nothing waits.
 
+use crate::actors::cycles;
 use nix::libc;
 use std::cell::RefCell;
 use std::io;
@@ -68,7 +69,10 @@ fn before_sleep() {
         std::thread::yield_now();
         now.elapsed()
     };
-    TURN.with_borrow_mut(|(woke, credit)| credit.spend(now - *woke, stand_back));
+    TURN.with_borrow_mut(|(woke, credit)| {
+        cycles::end(now - *woke);
+        credit.spend(now - *woke, stand_back);
+    });
 }
 
 #[cfg(test)]

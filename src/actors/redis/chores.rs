@@ -3,15 +3,16 @@
 use super::context::PortContext;
 use super::login::Login;
 use super::registry::Registry;
-use super::{audit, sentinel, tallies};
+use super::{audit, sentinel};
 use crate::actors::policy::Policy;
 use crate::actors::shared::Shared;
+use crate::actors::tallies;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::time::sleep;
 
-/// Between two looks at the other nodes.
+/// Between two looks at the other nodes, and at the clock.
 const STEP: Duration = Duration::from_millis(250);
 /// Between two questions for the changes of keys.
 const FOLLOW: Duration = Duration::from_millis(500);
@@ -23,18 +24,19 @@ const TRACKING_SHARE: u64 = 32;
 /// Runs for as long as the node does.
 pub(super) async fn run(port: Arc<PortContext>, shared: Arc<Shared>) {
     tokio::join!(
-        watch_nodes(&shared),
+        each_step(&shared),
         watch_policy(&port.registry, &shared),
         each_second(&port, &shared),
         follow(&port.registry, &shared)
     );
 }
 
-async fn watch_nodes(shared: &Shared) {
+async fn each_step(shared: &Shared) {
     let mut fit = BTreeSet::new();
     loop {
         sleep(STEP).await;
         sentinel::announce(shared, &mut fit);
+        shared.uses.tick(shared.mono());
     }
 }
 

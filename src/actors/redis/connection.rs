@@ -8,6 +8,7 @@ mod itself;
 mod listening;
 mod long;
 mod replies;
+mod touching;
 mod tracking;
 mod transactions;
 mod waits;
@@ -28,7 +29,7 @@ use crate::kv::spec::{Name, flag};
 use crate::kv::{Command, Reply, ReplyError, Words};
 use crate::limits;
 use crate::net::resp::{Decoder, ProtocolError, Request, RespVersion};
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
 use listening::Listening;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -63,12 +64,21 @@ struct Pending {
     is_shown: bool,
     /// It was not understood, or not allowed.
     is_rejected: bool,
+    /// It came between MULTI and EXEC.
+    is_queued: bool,
+    /// Of EXEC: the commands of its transaction.
+    within: Vec<(Resolved, Vec<Bytes>)>,
     request: Request,
 }
 
 impl Pending {
     fn is(&self, name: Name) -> bool {
         self.found.is_some_and(|found| found.command.id == name)
+    }
+
+    /// Whether it is this command, or a transaction with it.
+    fn has(&self, name: Name) -> bool {
+        self.is(name) || self.within.iter().any(|(found, _)| found.command.id == name)
     }
 
     /// Whether it certainly changes nothing.
@@ -95,6 +105,10 @@ pub(super) struct Connection {
     silence: Silence,
     /// READONLY was sent: reads may be answered by an observer here.
     readonly: bool,
+    /// CLIENT NO-TOUCH.
+    no_touch: bool,
+    /// REPLCONF has asked that SYNC brings no keys.
+    wants_functions: bool,
     transaction: Transaction,
     listening: Listening,
     value_size: ValueSize,
@@ -117,6 +131,8 @@ impl Connection {
             closing: false,
             silence: Silence::default(),
             readonly: false,
+            no_touch: false,
+            wants_functions: false,
             transaction: Transaction::default(),
             listening,
             value_size,
@@ -217,7 +233,7 @@ impl Connection {
         {
             match decoder.decode(buffer) {
                 Ok(Some(request)) => {
-                    bytes += request.arguments.iter().map(bytes::Bytes::len).sum::<usize>();
+                    bytes += request.arguments.iter().map(Bytes::len).sum::<usize>();
                     taken.requests.push(request);
                     // What authentication changes is judged before more is taken.
                     if !self.caller.login.is_in() {

@@ -1,6 +1,6 @@
 //! ACL LOG: what this node has denied lately.
 
-use super::tallies::Counter;
+use crate::actors::tallies::Counter;
 use crate::kv::Reply;
 use crate::kv::acl::Rights;
 use crate::time::UnixMillis;

@@ -63,3 +63,10 @@ pub(super) const SETTINGS: &[(&str, &str)] = &[
     ("unixsocket", ""), ("unixsocketperm", "0"), ("zset-max-listpack-entries", "128"),
     ("zset-max-listpack-value", "64"), ("zset-max-ziplist-entries", "128"), ("zset-max-ziplist-value", "64"),
 ];
+
+/// Those that no pattern finds, only their names.
+#[rustfmt::skip]
+pub(super) const HIDDEN: &[(&str, &str)] = &[
+    ("cluster-ping-interval", "0"), ("key-load-delay", "0"), ("loading-process-events-interval-bytes", "2097152"),
+    ("rdb-key-save-delay", "0"), ("use-exit-on-panic", "no"), ("watchdog-period", "0"),
+];

@@ -3,7 +3,7 @@
 use super::caller::Caller;
 use crate::actors::router::{Mode, Target};
 use crate::kv::Reply;
-use crate::kv::functions::{FunctionCommand, Policy, Spreading, no_library};
+use crate::kv::functions::{FunctionCommand, Policy, Spreading, file_of, no_library};
 use crate::net::message::{Ask, Work};
 
 pub(super) async fn run(caller: &Caller, mut command: FunctionCommand) -> Reply {
@@ -30,6 +30,14 @@ pub(super) async fn run(caller: &Caller, mut command: FunctionCommand) -> Reply 
         }
     }
     if is_repeated && reply == no_library().into() { Reply::Ok } else { reply }
+}
+
+/// A dump file with all libraries and no keys, for `redis-cli --functions-rdb`.
+pub(super) async fn dump_file(caller: &Caller) -> Reply {
+    match ask(caller, FunctionCommand::Dump).await {
+        Reply::Bulk(dump) => file_of(&dump).map_or_else(Reply::from, Reply::Bulk),
+        trouble => trouble,
+    }
 }
 
 async fn ask(caller: &Caller, command: FunctionCommand) -> Reply {

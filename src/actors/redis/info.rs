@@ -1,26 +1,26 @@
 //! INFO.
 
+pub(super) mod replication;
 mod sections;
 
 use super::caller::Caller;
 use super::census::Census;
-use super::{survey, tallies};
-use crate::actors::router::Mode;
+use super::survey;
+use crate::actors::tallies;
 use crate::net::message::MoveProgress;
 use sections::Lines;
-use std::sync::atomic::Ordering::Relaxed;
 
 /// Writes the lines of a section.
 type Section = fn(&Caller, &mut Lines);
 
 /// In Redis' order. `Keyspace` has to ask the groups, and is written apart.
-const SECTIONS: [(&str, Section); 14] = [
+const SECTIONS: [(&str, Section); 15] = [
     ("Server", sections::server),
     ("Clients", sections::clients),
     ("Memory", sections::memory),
     ("Persistence", sections::persistence),
     ("Stats", sections::stats),
-    ("Replication", replication),
+    ("Replication", replication::section),
     ("CPU", sections::cpu),
     ("Modules", |_, _| {}),
     ("Commandstats", |_, out| tallies::lines(&mut out.0)),
@@ -29,6 +29,7 @@ const SECTIONS: [(&str, Section); 14] = [
     ("Cluster", cluster),
     ("Keyspace", |_, _| {}),
     ("Servers", servers),
+    ("Debug", sections::debug),
 ];
 
 /// Moves that are told one by one.
@@ -41,9 +42,11 @@ pub(super) async fn text(caller: &Caller, sections: &[String]) -> String {
     let most = everything || sections.is_empty() || is_named(&["default"]);
     let mut out = Lines::default();
     for (title, write) in SECTIONS {
-        // These are long and have to be asked for.
-        let is_meant =
-            if matches!(title, "Commandstats" | "Latencystats") { everything } else { most };
+        let is_meant = match title {
+            "Commandstats" | "Latencystats" => everything,
+            "Debug" => false,
+            _ => most,
+        };
         if is_meant || is_named(&[&title.to_ascii_lowercase()]) {
             out.begin(title);
             write(caller, &mut out);
@@ -53,30 +56,6 @@ pub(super) async fn text(caller: &Caller, sections: &[String]) -> String {
         }
     }
     out.0
-}
-
-/// Whether the caller's port takes writes.
-pub(super) fn is_master(caller: &Caller) -> bool {
-    caller.mode() == Mode::Cluster
-        || caller.router.shared().boards().values().any(|board| board.leads())
-}
-
-fn replication(caller: &Caller, out: &mut Lines) {
-    let shared = caller.router.shared();
-    out.add("role", if is_master(caller) { "master" } else { "slave" });
-    out.add("connected_slaves", shared.peers.connected().len());
-    out.add("master_failover_state", "no-failover");
-    let cluster = shared.routing().map(|routing| routing.table().cluster.to_string());
-    out.add("master_replid", format!("{:0>40}", cluster.unwrap_or_default()));
-    out.add("master_replid2", "0".repeat(40));
-    out.add("second_repl_offset", -1);
-    out.each(
-        "master_repl_offset repl_backlog_active repl_backlog_size repl_backlog_first_byte_offset \
-         repl_backlog_histlen",
-        0,
-    );
-    out.add("lease_reads", if shared.requests.on_leases.load(Relaxed) { "on" } else { "off" });
-    out.add("lease_reads_served", shared.requests.served_on_leases.load(Relaxed));
 }
 
 fn latencies(caller: &Caller, out: &mut Lines) {

@@ -1,6 +1,6 @@
 //! LATENCY: the seconds in which a command took at least `latency-monitor-threshold`.
 
-use super::tallies;
+use crate::actors::tallies;
 use crate::kv::parse::LatencyCommand;
 use crate::kv::{Reply, ReplyError};
 use std::collections::{BTreeMap, VecDeque};

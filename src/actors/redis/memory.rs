@@ -2,7 +2,8 @@
 
 use super::caller::Caller;
 use crate::actors::process;
-use crate::kv::Reply;
+use crate::kv::{Programs, Reply};
+use crate::net::wire::Lane;
 use nix::sys::resource::{UsageWho, getrusage};
 
 /// In bytes.
@@ -16,6 +17,11 @@ pub(super) struct Memory {
     /// Keys and values of the replicas here; 0 for who may not know.
     pub(super) dataset: u64,
     keys: u64,
+    pub(super) startup: u64,
+    /// What waits to be sent to other nodes: for replicas, and all else.
+    pub(super) replication: u64,
+    pub(super) links: u64,
+    pub(super) programs: Programs,
 }
 
 impl Memory {
@@ -33,6 +39,11 @@ impl Memory {
             clients: buffers.sum::<usize>() as u64,
             dataset: stats.iter().map(|stats| stats.bytes).sum(),
             keys: stats.iter().map(|stats| stats.keys).sum(),
+            startup: caller.port.registry.startup_bytes,
+            replication: shared.peers.queued_bytes(Lane::Raft)
+                + shared.peers.queued_bytes(Lane::Bulk),
+            links: shared.peers.queued_bytes(Lane::Control),
+            programs: stats.iter().map(|stats| stats.programs).fold(Programs::default(), together),
         }
     }
 
@@ -40,12 +51,34 @@ impl Memory {
         100.0 * self.resident as f64 / self.peak.max(1) as f64
     }
 
+    pub(super) fn program_bytes(&self) -> u64 {
+        (self.programs.script_bytes + self.programs.library_bytes) as u64
+    }
+
+    /// What is known to hold no keys.
+    pub(super) fn overhead(&self) -> u64 {
+        self.startup + self.clients + self.replication + self.links + self.program_bytes()
+    }
+
+    /// Above 100 where the keys take more on disk than the node has taken since its start.
+    pub(super) fn dataset_percent(&self) -> f64 {
+        100.0 * self.dataset as f64 / self.resident.saturating_sub(self.startup).max(1) as f64
+    }
+
     /// MEMORY STATS.
     pub(super) fn stats(&self) -> Reply {
         let numbers = [
             ("peak.allocated", self.peak),
             ("total.allocated", self.resident),
+            ("startup.allocated", self.startup),
+            ("replication.backlog", 0),
+            ("clients.slaves", self.replication),
             ("clients.normal", self.clients),
+            ("cluster.links", self.links),
+            ("aof.buffer", 0),
+            ("lua.caches", self.programs.script_bytes as u64),
+            ("functions.caches", self.programs.library_bytes as u64),
+            ("overhead.total", self.overhead()),
             ("keys.count", self.keys),
             ("keys.bytes-per-key", self.dataset / self.keys.max(1)),
             ("dataset.bytes", self.dataset),
@@ -53,6 +86,7 @@ impl Memory {
         let mut fields = numbers
             .map(|(name, number)| (Reply::text(name), Reply::Integer(number.cast_signed())))
             .to_vec();
+        fields.push((Reply::text("dataset.percentage"), Reply::Double(self.dataset_percent())));
         fields.push((Reply::text("peak.percentage"), Reply::Double(self.percent_of_peak())));
         Reply::Map(fields)
     }
@@ -65,6 +99,17 @@ impl Memory {
             "This node takes {resident} of the {limit} that it may (--memory), and took {peak} at most. Its \
              replicas keep {dataset} of keys and values on disk; nothing is evicted.\n"
         )
+    }
+}
+
+/// Of two groups, which have copies of the same.
+fn together(one: Programs, other: Programs) -> Programs {
+    Programs {
+        scripts: one.scripts.max(other.scripts),
+        script_bytes: one.script_bytes + other.script_bytes,
+        libraries: one.libraries.max(other.libraries),
+        library_bytes: one.library_bytes + other.library_bytes,
+        functions: one.functions.max(other.functions),
     }
 }
 

@@ -5,7 +5,7 @@
 
 use super::held::{FREE_BYTES, Room};
 use super::registry::Entry;
-use super::tallies::Counter;
+use crate::actors::tallies::Counter;
 use crate::kv::Reply;
 use crate::kv::flow::Head;
 use crate::net::resp::{Paired, RespVersion, encode, encode_head, encode_push};
@@ -103,6 +103,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
             return Ok(());
         }
         let Self { stream, entry, gathered, patience, room, .. } = self;
+        Counter::BuffersGrown.add_some((gathered.capacity() > KEPT_BYTES).into());
         while !gathered.is_empty() {
             entry.owes(gathered.len());
             let is_large = gathered.len() > FREE_BYTES;
@@ -119,11 +120,13 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
             }
             entry.stir();
             Counter::BytesOut.add(written);
+            Counter::Writes.add(1);
         }
         entry.owes(0);
         // TLS may keep the end of it back.
         patiently(*patience, entry, stream.flush()).await?;
         if gathered.capacity() > KEPT_BYTES {
+            Counter::BuffersShrunk.add(1);
             *gathered = BytesMut::new();
         }
         Ok(())
@@ -139,6 +142,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
             () = self.entry.killed() => Ok(0),
         };
         self.entry.stir();
+        Counter::Reads.add(1);
         read.inspect(|bytes| Counter::BytesIn.add(*bytes))
     }
 

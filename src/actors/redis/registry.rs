@@ -7,11 +7,11 @@ use super::following::Following;
 use super::held::Room;
 use super::kind::PortKind;
 use super::latency::Spikes;
-use super::monitors::Monitors;
 use super::pause::Pause;
 use super::sizes::Sizes;
 use super::slowlog::SlowLog;
 use crate::actors::hub::Ear;
+use crate::actors::process;
 use crate::kv::Words;
 use crate::kv::parse::{KillFilter, Resolved};
 use crate::net::resp::RespVersion;
@@ -39,7 +39,6 @@ pub(crate) struct Registry {
     pub(super) slowlog: SlowLog,
     pub(super) spikes: Spikes,
     pub(super) denials: Denials,
-    pub(super) monitors: Monitors,
     pub(super) pause: Pause,
     pub(super) following: Following,
     /// Held by who changes users or settings.
@@ -48,6 +47,10 @@ pub(crate) struct Registry {
     pub(super) chores: Once,
     /// Connections that wait for something to take, for INFO.
     pub blocked: AtomicUsize,
+    /// Those of them that do not wait for ever.
+    pub(super) impatient: AtomicUsize,
+    /// Resident bytes before the first connection came.
+    pub(super) startup_bytes: u64,
     /// The keys at which they do, whether they end with them, and how many of them there are.
     awaited: Mutex<BTreeMap<(bool, Bytes), usize>>,
     /// The keys that each of the two ports speaks for, for INFO.
@@ -122,12 +125,14 @@ pub(super) struct Blocked<'a> {
     entry: &'a Entry,
     registry: &'a Registry,
     keys: Vec<(bool, Bytes)>,
+    is_impatient: bool,
 }
 
 impl Drop for Blocked<'_> {
     fn drop(&mut self) {
         self.entry.is_blocked.store(false, Relaxed);
         self.registry.blocked.fetch_sub(1, Relaxed);
+        self.registry.impatient.fetch_sub(self.is_impatient.into(), Relaxed);
         let mut awaited = self.registry.awaited();
         for key in &self.keys {
             if let Some(count) = awaited.get_mut(key) {
@@ -153,12 +158,13 @@ impl Registry {
             slowlog: SlowLog::default(),
             spikes: Spikes::default(),
             denials: Denials::default(),
-            monitors: Monitors::default(),
             pause: Pause::default(),
             following: Following::default(),
             changing: tokio::sync::Mutex::default(),
             chores: Once::new(),
             blocked: AtomicUsize::new(0),
+            impatient: AtomicUsize::new(0),
+            startup_bytes: process::resident_bytes(),
             awaited: Mutex::default(),
             census: Default::default(),
         }
@@ -392,10 +398,12 @@ impl Entry {
         self.is_told.store(false, Relaxed);
         self.is_blocked.store(true, Relaxed);
         registry.blocked.fetch_add(1, Relaxed);
+        let is_impatient = words.patience().is_some_and(|millis| millis > 0);
+        registry.impatient.fetch_add(is_impatient.into(), Relaxed);
         let keys: Vec<_> = words.sources().map(|key| (words.gives_up(), key.clone())).collect();
         let mut awaited = registry.awaited();
         keys.iter().for_each(|key| *awaited.entry(key.clone()).or_default() += 1);
-        Blocked { entry: self, registry, keys }
+        Blocked { entry: self, registry, keys, is_impatient }
     }
 
     /// Resolves when it shall wait no more.

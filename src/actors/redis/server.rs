@@ -2,16 +2,15 @@
 
 use super::caller::Caller;
 use super::memory::Memory;
-use super::{acl, cluster, info, sentinel, settings, shardgroup, tallies};
+use super::{acl, cluster, info, sentinel, settings, shardgroup};
 use crate::actors::rounds::Round;
-use crate::ids::Bucket;
+use crate::actors::tallies;
 use crate::kv::acl::Rights;
 use crate::kv::parse::ServerCommand;
 use crate::kv::{Command, Question, Reply, ReplyError};
 use crate::net::message::Tally;
-use crate::shard::{Address, ClusterView, ConfigQuery, ConfigReply, Table};
+use crate::shard::{ClusterView, ConfigQuery, ConfigReply, Table};
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering::Relaxed;
 
 /// What all nodes together say about those who listen.
 fn pubsub(question: &Question, tallies: Vec<Tally>, limits: Option<&Rights>) -> Reply {
@@ -57,7 +56,6 @@ pub(super) async fn run(caller: &Caller, command: ServerCommand) -> Reply {
         }
         ServerCommand::ConfigResetStat => {
             tallies::reset();
-            shared.key_counts.iter().for_each(|count| count.store(0, Relaxed));
             Reply::Ok
         }
         ServerCommand::Acl(command) => acl::run(caller, command).await.unwrap_or_else(Reply::from),
@@ -68,7 +66,7 @@ pub(super) async fn run(caller: &Caller, command: ServerCommand) -> Reply {
         }
         ServerCommand::MemoryStats => Memory::of(caller).stats(),
         ServerCommand::MemoryDoctor => Reply::Verbatim(Memory::of(caller).report()),
-        ServerCommand::Role => role(caller),
+        ServerCommand::Role => info::replication::role(caller),
         ServerCommand::LastSave => Reply::Integer((shared.wall().0 / 1_000).cast_signed()),
         ServerCommand::Time => {
             let now = shared.wall().0;
@@ -121,25 +119,6 @@ pub(super) async fn run(caller: &Caller, command: ServerCommand) -> Reply {
 fn followers(view: &ClusterView) -> Reply {
     let replicas = view.table().data_groups().map(|(_, group)| group.replicas.len()).min();
     Reply::Integer(i64::try_from(replicas.unwrap_or(1) / 2).unwrap_or(0))
-}
-
-/// ROLE. A cluster port that leads nothing names who leads the first bucket.
-fn role(caller: &Caller) -> Reply {
-    if info::is_master(caller) {
-        return Reply::Array(vec![
-            Reply::text("master"),
-            Reply::Integer(0),
-            Reply::Array(Vec::new()),
-        ]);
-    }
-    let (router, routing) = (&caller.router, caller.router.routing());
-    let leader = router.group_of(Bucket(0)).and_then(|group| router.leader(group));
-    let info = leader.and_then(|leader| routing.as_ref()?.table().nodes.get(&leader));
-    let address = info.and_then(|info| Address::parse(&info.cluster_port).ok());
-    let (host, port, state) =
-        address.map_or(("?", 0, "connect"), |it| (it.host, it.port, "connected"));
-    let [role, host, state] = ["slave", host, state].map(Reply::text);
-    Reply::Array(vec![role, host, Reply::Integer(port.into()), state, Reply::Integer(0)])
 }
 
 fn words(words: Vec<String>) -> Reply {

@@ -109,7 +109,9 @@ fn immutable(caller: &Caller) -> Vec<(&'static str, String)> {
         ("proto-max-bulk-len", caller.router.value_bytes_max().to_string()),
         ("tls-port", port(true).to_string()),
     ];
-    all.extend(fixed::SETTINGS.iter().map(|(name, value)| (*name, (*value).into())));
+    all.extend(
+        fixed::SETTINGS.iter().chain(fixed::HIDDEN).map(|(name, value)| (*name, (*value).into())),
+    );
     all
 }
 
@@ -125,7 +127,9 @@ pub(super) fn get(caller: &Caller, asked: &[Bytes]) -> Reply {
 /// The name of a setting in the answer of CONFIG GET: as it was asked for; `None` if it was not.
 fn asked_as(asked: &[Bytes], name: &str) -> Option<Reply> {
     let literal = asked.iter().find(|word| word.eq_ignore_ascii_case(name.as_bytes()));
-    let fits = |word: &Bytes| glob::matches(&word.to_ascii_lowercase(), name.as_bytes());
+    let is_hidden = fixed::HIDDEN.iter().any(|(hidden, _)| *hidden == name);
+    let fits =
+        |word: &Bytes| !is_hidden && glob::matches(&word.to_ascii_lowercase(), name.as_bytes());
     literal
         .map(|word| Reply::Bulk(word.clone()))
         .or_else(|| asked.iter().any(fits).then(|| Reply::text(name)))
@@ -160,8 +164,11 @@ fn plan_set(
                 "CONFIG SET failed (possibly related to argument '{given}') - {why}"
             ))
         };
+        let is_same = |(other, _): &&(Bytes, Bytes)| other.eq_ignore_ascii_case(name.as_bytes());
         match immutable.iter().find(|(known, _)| *known == name) {
-            _ if names.contains(&name) => return Err(failed("duplicate parameter")),
+            _ if pairs.iter().filter(is_same).count() > 1 => {
+                return Err(failed("duplicate parameter"));
+            }
             _ if name == REQUIREPASS => values.push(default_user(policy, value)?),
             Some((_, now)) if now.as_bytes().eq_ignore_ascii_case(value) => {}
             None if !tuning.shown().iter().any(|(known, _)| *known == name) => {

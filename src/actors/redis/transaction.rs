@@ -18,6 +18,8 @@ pub(super) struct Transaction {
     queue: Option<Queue>,
     /// Keys, and from which moment on their changes count.
     watched: Vec<(Bytes, u64)>,
+    /// What was queued, from EXEC until it is taken to be counted.
+    pub(super) executed: Vec<(Resolved, Vec<Bytes>)>,
 }
 
 #[derive(Default)]
@@ -171,7 +173,8 @@ impl Transaction {
             let text = "Transaction discarded because of previous errors.";
             return Err(ReplyError::new("EXECABORT", text).into());
         }
-        let Queue { commands, shapes, .. } = queue;
+        let Queue { commands, shapes, words, .. } = queue;
+        self.executed = words;
         let is_told = |shape: &Shape| matches!(shape, Shape::Ready(_));
         if commands.is_empty() && watched.is_empty() && shapes.iter().all(is_told) {
             return Err(assembled(shapes, Vec::new(), Vec::new()));

@@ -1,6 +1,7 @@
 //! Notes what happens to keys, as far as anybody is interested. Replicas differ in that, so no
 //! reply and no row may depend on it.
 
+use crate::kv::calls::{Call, End};
 use crate::kv::events::{Class, Interest, KeyEvent, Notices};
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
@@ -85,6 +86,26 @@ impl Journal {
         } else {
             self.notices.borrow_mut().misses += 1;
             self.event(Class::Miss, "keymiss", key);
+        }
+    }
+
+    pub(super) fn sweep_cut(&self) {
+        self.notices.borrow_mut().sweeps_cut += 1;
+    }
+
+    /// A script has asked for a command.
+    pub(super) fn called(&self, call: &Call<'_>) {
+        let calls = &mut self.notices.borrow_mut().calls;
+        calls.count(call);
+        // Half of the room is left to events, which matter more.
+        let bytes =
+            || call.words.iter().map(|word| word.len() + size_of::<KeyEvent>()).sum::<usize>();
+        if self.interest.calls
+            && call.end != End::Rejected
+            && self.bytes.get() + bytes() <= NOTED_BYTES_MAX / 2
+        {
+            self.bytes.set(self.bytes.get() + bytes());
+            calls.shown.push((call.database, call.words.to_vec()));
         }
     }
 

@@ -6,6 +6,7 @@ use super::state::Machine;
 use crate::controls::{Control, active, wall};
 use crate::ids::Bucket;
 use crate::kv::acl::Rights;
+use crate::kv::calls::Call;
 use crate::kv::command::Command;
 use crate::kv::eval::Eval;
 use crate::kv::reply::Reply;
@@ -31,6 +32,10 @@ impl<R: Rows> Keeper for Writing<'_, R> {
         let answer = admitted.and_then(|()| self.machine.run(self.rows, command));
         self.machine.budget = before.with_rows_of(self.machine.budget);
         answer
+    }
+
+    fn note(&self, call: &Call<'_>) {
+        self.machine.journal.called(call);
     }
 
     fn work(&mut self) -> u64 {
@@ -60,6 +65,10 @@ struct Reading<'a, R> {
 impl<R: Rows> Keeper for Reading<'_, R> {
     fn carry(&mut self, command: &Command) -> Answer {
         self.machine.answer(self.rows, command, self.now)
+    }
+
+    fn note(&self, call: &Call<'_>) {
+        self.machine.journal.called(call);
     }
 
     fn work(&mut self) -> u64 {

@@ -146,7 +146,8 @@ impl Machine {
         now: UnixMillis,
     ) -> Answer {
         let Some(held) = self.find(rows, key)?.live else { return Ok(Reply::Nil) };
-        // To remember the use of a key, every read would have to be a write.
+        // To remember the use of a key, every read would have to be a write. The Redis ports put what they know in
+        // the place of these errors.
         let untracked = |text| Err(ReplyError::err(text).into());
         match what {
             Describe::Encoding => Ok(Reply::text(encoding(&held)?)),

@@ -71,4 +71,4 @@ pub use digest::StateDigest;
 pub use fault::{ApplyError, DamagedRow, OpenError, PageError};
 pub use rehearsal::Rehearsal;
 pub use saving::{Cut, Saved};
-pub use state::{Genesis, Machine, MachineStats, Moment};
+pub use state::{Genesis, Machine, MachineStats, Moment, Programs};

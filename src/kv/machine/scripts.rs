@@ -5,7 +5,7 @@
 
 use super::fault::{Answer, OpenError};
 use super::layout::Layout;
-use super::state::Machine;
+use super::state::{Machine, Programs};
 use crate::codec;
 use crate::kv::eval::{Digest, Eval, Prepared, SCRIPT_BYTES_MAX, ScriptCommand};
 use crate::kv::reply::{Reply, ReplyError};
@@ -138,6 +138,17 @@ fn unknown() -> ReplyError {
 }
 
 impl Machine {
+    pub(super) fn programs(&self) -> Programs {
+        let libraries = &self.functions.libraries.by_name;
+        Programs {
+            scripts: self.scripts.known.len(),
+            script_bytes: self.scripts.bytes,
+            libraries: libraries.len(),
+            library_bytes: libraries.values().map(|library| library.text.len()).sum(),
+            functions: libraries.values().map(|library| library.functions.len()).sum(),
+        }
+    }
+
     pub(super) fn change_scripts(
         &mut self,
         rows: &mut impl Rows,

@@ -71,6 +71,23 @@ pub struct MachineStats {
     pub buckets: u32,
     /// Sessions that it remembers.
     pub sessions: u64,
+    /// Its scripts and functions.
+    pub programs: Programs,
+}
+
+/// How much Lua a machine holds.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Programs {
+    /// Scripts.
+    pub scripts: usize,
+    /// Bytes of their texts.
+    pub script_bytes: usize,
+    /// Libraries.
+    pub libraries: usize,
+    /// Bytes of their texts.
+    pub library_bytes: usize,
+    /// Their functions.
+    pub functions: usize,
 }
 
 /// What a state is wanted for as one entry leaves it, under a name.
@@ -433,6 +450,7 @@ impl Machine {
             bytes: self.buckets.bytes(),
             buckets: self.buckets.count_served(),
             sessions: self.sessions.len() as u64,
+            programs: self.programs(),
         }
     }
 }

@@ -45,6 +45,9 @@ impl Machine {
             true
         });
         self.next_due = next.transpose()?;
+        if self.next_due.is_some_and(|next| next <= time) {
+            self.journal.sweep_cut();
+        }
         self.swept = self.next_due.map_or(time, |next| next.min(time));
         let share = FIELDS_PER_ENTRY / due.len().max(1) as u64;
         due.iter().try_for_each(|row| self.sweep_row(rows, row, time, share))

@@ -27,6 +27,8 @@ pub(super) fn parse(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
             return answer(Reply::Verbatim(format!("Redis ver. {REDIS_VERSION}\n")));
         }
         (Name::Monitor, _) => return Ok(Parsed::Connection(ConnectionCommand::Monitor)),
+        (Name::ReplConf, _) => return replconf(&arguments[1..]),
+        (Name::Sync, _) => return Ok(Parsed::Connection(ConnectionCommand::Sync)),
         (Name::Acl, _) => acl(name, rest)?.map(ServerCommand::Acl),
         (Name::SlowLog, _) => slowlog(name, rest)?.map(ServerCommand::SlowLog),
         (Name::Latency, _) => latency(name, rest).map(ServerCommand::Latency),
@@ -135,4 +137,18 @@ fn wait_aof(arguments: &[Bytes]) -> Answer<ServerCommand> {
         return Err(ReplyError::err("value is out of range, must be positive"));
     }
     timeout(millis).map(|_| ServerCommand::WaitAof)
+}
+
+/// The options that `redis-cli` sends before SYNC.
+fn replconf(options: &[Bytes]) -> Answer<Parsed> {
+    let mut parsed = Parsed::Answer(Reply::Ok);
+    for option in options.chunks(2) {
+        let [name, value] = option else { return Err(ReplyError::syntax()) };
+        if is(name, "RDB-FILTER-ONLY") && is(value, "FUNCTIONS") {
+            parsed = Parsed::Connection(ConnectionCommand::OnlyFunctions);
+        } else if !["CAPA", "RDB-ONLY", "RDB-FILTER-ONLY"].iter().any(|known| is(name, known)) {
+            return Err(ReplyError::err(format!("Unrecognized REPLCONF option: {}", shown(name))));
+        }
+    }
+    Ok(parsed)
 }

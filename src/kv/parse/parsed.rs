@@ -72,6 +72,10 @@ pub enum ConnectionCommand {
     Leave(Topic, Vec<Bytes>),
     /// MONITOR.
     Monitor,
+    /// REPLCONF RDB-FILTER-ONLY functions.
+    OnlyFunctions,
+    /// SYNC.
+    Sync,
 }
 
 /// HELLO with its options.

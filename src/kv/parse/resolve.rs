@@ -139,9 +139,11 @@ pub fn parse(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
         | N::Lolwut
         | N::Module
         | N::Monitor
+        | N::ReplConf
         | N::Role
         | N::Sentinel
         | N::SlowLog
+        | N::Sync
         | N::WaitAof => operating::parse(found, arguments),
         N::Command => introspection::parse(found, arguments),
         N::Config

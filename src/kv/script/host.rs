@@ -6,11 +6,12 @@ use super::values::Maker;
 use crate::chance::Chance;
 use crate::kv::acl::Rights;
 use crate::kv::answer::{DamagedRow, Fault};
+use crate::kv::calls::{Call, End};
 use crate::kv::command::Command;
 use crate::kv::eval::{Digest, Eval, Prepared};
 use crate::kv::parse::{self, ConnectionCommand, Parsed, ServerCommand, across, chosen};
 use crate::kv::reply::{Reply, ReplyError};
-use crate::kv::spec::{Spec, flag, lookup, lookup_subcommand};
+use crate::kv::spec::{Found, Spec, flag, lookup, lookup_subcommand};
 use crate::kv::{News, REDIS_VERSION, number};
 use crate::lua::{Constant, Host, Library, Meter, Native, Text, Trouble, Value};
 use bytes::Bytes;
@@ -140,13 +141,25 @@ impl<'a> Redis<'a> {
     }
 
     /// Carries out a command: its reply, or why the script may not ask for it.
-    fn carry(&mut self, words: &[Bytes]) -> Result<Reply, ReplyError> {
+    fn ask(&mut self, words: &[Bytes], catches: bool) -> Result<Reply, ReplyError> {
+        let (found, end, reply) = match self.admit(words) {
+            Ok(found) => {
+                let reply = self.carry(found, words);
+                (Some(found), if reply.is_ok() { End::Done } else { End::Failed }, reply)
+            }
+            Err(error) => (Found::named_by(words), End::Rejected, Err(error)),
+        };
+        let caught = reply.as_ref().err().filter(|_| catches).map(|error| error.code.as_str());
+        self.keeper.note(&Call { found, words, database: self.database, end, caught });
+        reply
+    }
+
+    fn admit(&self, words: &[Bytes]) -> Result<Found, ReplyError> {
         let Some(spec) =
             words.first().and_then(|name| lookup(name)).filter(|spec| self.knows(spec))
         else {
             return Err(ReplyError::err("Unknown Redis command called from script"));
         };
-        let not_allowed = || ReplyError::err("This Redis command is not allowed from script");
         if !spec.takes(words.len()) {
             return Err(ReplyError::err("Wrong number of args calling Redis command from script"));
         }
@@ -164,6 +177,10 @@ impl<'a> Redis<'a> {
         if self.is_read_only && found.spec().is(flag::WRITE) {
             return Err(ReplyError::err("Write commands are not allowed from read-only scripts."));
         }
+        Ok(found)
+    }
+
+    fn carry(&mut self, found: Found, words: &[Bytes]) -> Result<Reply, ReplyError> {
         match parse::parse(found, words)? {
             Parsed::Data(Command::Words(words))
                 if words.spec().group == "stream" && words.patience().is_some() =>
@@ -237,6 +254,7 @@ impl<'a> Redis<'a> {
         &mut self,
         maker: &Maker<'_>,
         arguments: &[Value],
+        catches: bool,
     ) -> Result<Result<Value, Value>, Trouble> {
         let refuse = |text| Ok(Err(maker.error(&ReplyError::err(text))?));
         if arguments.is_empty() {
@@ -248,7 +266,7 @@ impl<'a> Redis<'a> {
         };
         maker.meter.step(20)?;
         maker.meter.walk(words.iter().map(Bytes::len).sum())?;
-        let reply = self.carry(&words);
+        let reply = self.ask(&words, catches);
         maker.meter.step(self.keeper.work())?;
         if let Some(row) = self.damage {
             return Err(row.into());
@@ -261,6 +279,10 @@ impl<'a> Redis<'a> {
             Err(error) => Err(maker.error(&error)?),
         })
     }
+}
+
+fn not_allowed() -> ReplyError {
+    ReplyError::err("This Redis command is not allowed from script")
 }
 
 /// A word of a command, as a script gives it.
@@ -308,11 +330,13 @@ impl Host for Redis<'_> {
         let maker = Maker { meter, is_resp3: self.speaks_resp3.get() };
         let refuse = |text| Err(Trouble::Error(maker.error(&ReplyError::err(text))?, None));
         let result = match (name, arguments.as_slice()) {
-            ("call", words) => match Self::call(self, &maker, words)? {
+            ("call", words) => match Self::call(self, &maker, words, false)? {
                 Ok(value) => value,
                 Err(error) => return Err(Trouble::Error(error, None)),
             },
-            ("pcall", words) => Self::call(self, &maker, words)?.unwrap_or_else(|error| error),
+            ("pcall", words) => {
+                Self::call(self, &maker, words, true)?.unwrap_or_else(|error| error)
+            }
             ("error_reply", [Value::Text(text)]) => {
                 maker.field("err", maker.text(error_line(text))?)?
             }

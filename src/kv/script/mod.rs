@@ -7,6 +7,7 @@ mod values;
 
 use super::acl::Rights;
 use super::answer::{Answer, DamagedRow, Fault};
+use super::calls::Call;
 use super::command::Command;
 use super::eval::{Eval, Prepared};
 use super::reply::{Reply, ReplyError};
@@ -27,6 +28,8 @@ const FUNCTION_SOURCE: &str = "user_function";
 pub(in crate::kv) trait Keeper {
     /// One command, within the group.
     fn carry(&mut self, command: &Command) -> Answer;
+    /// Hears what became of a command as the script wrote it.
+    fn note(&self, call: &Call<'_>);
     /// Steps that commands have cost since this was asked last, besides words and replies.
     fn work(&mut self) -> u64;
     /// The time, which stands still meanwhile.

@@ -20,7 +20,7 @@ pub enum Name {
     Eval, EvalSha, EvalRo, EvalShaRo, Script, FCall, FCallRo, Function,
     Publish, PSubscribe, PubSub, PUnsubscribe, SPublish, SSubscribe, Subscribe, SUnsubscribe, Unsubscribe,
     Asking, Cluster, ReadOnly, ReadWrite, ShardGroup,
-    Acl, LastSave, Latency, Lolwut, Module, Monitor, Role, Sentinel, SlowLog, WaitAof,
+    Acl, LastSave, Latency, Lolwut, Module, Monitor, ReplConf, Role, Sentinel, SlowLog, Sync, WaitAof,
     /// Carried out by the function in its row.
     Typed,
 }

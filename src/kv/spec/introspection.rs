@@ -4,6 +4,7 @@
 use super::facts::{KeySpec, Spec};
 use super::table::{COMMANDS, lookup, lookup_subcommand};
 use crate::kv::Reply;
+use bytes::Bytes;
 
 /// A row of the table, found by its full name.
 #[derive(Clone, Copy, Debug)]
@@ -14,7 +15,25 @@ pub struct Found {
     pub subcommand: Option<&'static Spec>,
 }
 
+impl PartialEq for Found {
+    fn eq(&self, other: &Self) -> bool {
+        std::ptr::eq(self.spec(), other.spec())
+    }
+}
+
+impl Eq for Found {}
+
 impl Found {
+    /// The command that these words name, whatever else is wrong with them.
+    #[must_use]
+    pub fn named_by(words: &[Bytes]) -> Option<Self> {
+        let command = lookup(words.first()?)?;
+        Some(Self {
+            command,
+            subcommand: words.get(1).and_then(|word| lookup_subcommand(command, word)),
+        })
+    }
+
     /// Looks up `get` or `client|id`, in whatever case.
     #[must_use]
     pub fn by_full_name(name: &[u8]) -> Option<Self> {

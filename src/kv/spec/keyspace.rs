@@ -28,9 +28,9 @@ const fn object(name: &'static str) -> Spec {
 #[rustfmt::skip]
 const OBJECT: &[Spec] = &[
     object("encoding").since("2.2.3", "How Redis would hold the value in memory."),
-    object("freq").of_level(7).since("4.0.0", "Refused: how often a key is used is not tracked."),
+    object("freq").of_level(7).since("4.0.0", "Estimates how often a key is used."),
     generic(Name::Object, "help", 2, LOADING | STALE).since("6.2.0", "Lists the subcommands."),
-    object("idletime").of_level(7).since("2.2.3", "Refused: when a key was used is not tracked."),
+    object("idletime").of_level(7).since("2.2.3", "Estimates the seconds since a key was used."),
     object("refcount").of_level(7).since("2.2.3", "How many keys share the value: one."),
 ];
 

@@ -7,6 +7,6 @@ pub const MISSING: &[&str] = &[
     "cluster|count-failure-reports", "cluster|delslots", "cluster|delslotsrange", "cluster|failover",
     "cluster|flushslots", "cluster|forget", "cluster|meet", "cluster|myshardid", "cluster|replicate",
     "cluster|reset", "cluster|saveconfig", "cluster|set-config-epoch", "cluster|setslot", "debug", "failover",
-    "migrate", "module|load", "module|loadex", "module|unload", "pfdebug", "pfselftest", "psync", "replconf",
-    "replicaof", "restore-asking", "save", "slaveof", "swapdb", "sync",
+    "migrate", "module|load", "module|loadex", "module|unload", "pfdebug", "pfselftest", "psync",
+    "replicaof", "restore-asking", "save", "slaveof", "swapdb",
 ];

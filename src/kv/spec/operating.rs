@@ -1,7 +1,7 @@
 //! The commands of those who run the cluster and watch it: users, logs, and what a Sentinel is asked.
 
 use super::facts::{Name, Spec, category, flag};
-use flag::{ADMIN, FAST, LOADING, NOSCRIPT, READONLY, STALE};
+use flag::{ADMIN, ALLOW_BUSY, FAST, LOADING, NO_MULTI, NOSCRIPT, READONLY, STALE};
 
 const OPEN: u32 = LOADING | STALE;
 const GUARDED: u32 = category::ADMIN | category::DANGEROUS;
@@ -94,10 +94,14 @@ pub(super) const COMMANDS: &[Spec] = &[
     container(Name::Module, "module", MODULE).since("4.0.0", "Modules."),
     server(Name::Monitor, "monitor", 1, ADMIN | NOSCRIPT | OPEN)
         .since("1.0.0", "Shows the commands that clients send to this node."),
+    server(Name::ReplConf, "replconf", -1, ADMIN | NOSCRIPT | OPEN | ALLOW_BUSY).of_level(8)
+        .since("3.0.0", "Says what SYNC is to bring."),
     server(Name::Role, "role", 1, NOSCRIPT | OPEN | FAST).of("server", GUARDED)
         .since("2.8.12", "Tells whether this port takes writes."),
     container(Name::Sentinel, "sentinel", SENTINEL).since("2.8.4", "Finds a living node, for clients in Sentinel mode."),
     container(Name::SlowLog, "slowlog", SLOWLOG).since("2.2.12", "The slow commands of this node's clients."),
+    server(Name::Sync, "sync", 1, ADMIN | NOSCRIPT | NO_MULTI).of_level(8)
+        .since("1.0.0", "Brings the functions as a dump file; refused for keys."),
     server(Name::WaitAof, "waitaof", 4, NOSCRIPT).of("generic", category::CONNECTION)
         .since("7.2.0", "Counts the disks that have all acknowledged writes.")
         .tips(&["request_policy:all_shards", "response_policy:agg_min"]),

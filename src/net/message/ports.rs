@@ -24,4 +24,6 @@ pub enum PortMessage {
         /// The keys that it changed, as they are stored; `None` stands for all.
         keys: Option<Vec<Bytes>>,
     },
+    /// Answered with the seconds since the receiver's clients used this key, and how often they did.
+    Use(Bytes),
 }

@@ -74,6 +74,11 @@ impl Outbox {
         self.state.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
+    /// Bytes queued or being written.
+    pub(crate) fn bytes(&self) -> usize {
+        self.state().bytes
+    }
+
     /// Begins to take frames.
     pub(crate) fn open(&self) {
         let mut state = self.state();

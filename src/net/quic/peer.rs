@@ -91,6 +91,12 @@ impl PeerHandle {
         Some(self.queues.protocol.load(Ordering::Relaxed)).filter(|protocol| *protocol != 0)
     }
 
+    /// Bytes that wait on a lane, or are being written.
+    #[must_use]
+    pub fn queued_bytes(&self, lane: Lane) -> usize {
+        self.queues.lanes[lane.index()].bytes()
+    }
+
     /// Queues a frame and returns at once. A frame that was queued may still be lost with the
     /// connection; frames that arrive on one lane arrive in order.
     ///

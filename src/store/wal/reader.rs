@@ -34,6 +34,12 @@ impl<D: Disk> LogReader<D> {
         Self { shared }
     }
 
+    /// Bytes of the files that are in use.
+    #[must_use]
+    pub fn bytes(&self) -> u64 {
+        self.shared.look().segments.values().map(|segment| segment.capacity).sum()
+    }
+
     /// Entries from `from` on, contiguous, until their cost reaches `bytes_max`; the first one in any
     /// case, none only if `from` is after the last.
     ///

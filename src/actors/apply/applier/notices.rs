@@ -6,7 +6,7 @@
 use super::Applier;
 use crate::actors::apply::ApplySink;
 use crate::ids::GroupId;
-use crate::kv::{EventClasses, Notices};
+use crate::kv::{Calls, EventClasses, Notices};
 
 impl<S: ApplySink> Applier<S> {
     /// Tells a group's machine what to note of the work that follows.
@@ -27,8 +27,10 @@ impl<S: ApplySink> Applier<S> {
         let Some(machine) = machine.and_then(|machine| machine.keys_mut()) else { return };
         let mut notices = machine.take_notices();
         if !is_own {
-            let Notices { changed, all_changed, .. } = notices;
-            notices = Notices { changed, all_changed, ..Notices::default() };
+            let Notices { changed, all_changed, calls, .. } = notices;
+            // Shown and audited by every replica: the leader that proposed an entry may never apply it.
+            let calls = Calls { counts: Vec::new(), errors: Vec::new(), ..calls };
+            notices = Notices { changed, all_changed, calls, ..Notices::default() };
         }
         if notices != Notices::default() {
             self.sink.notices(group, machine.applied(), notices);

@@ -69,7 +69,7 @@ impl Connection {
 
     /// To monitors; as in Redis, not what administrators do.
     fn show(&self, found: Resolved, words: &[Bytes]) {
-        let monitors = &self.caller.port.registry.monitors;
+        let monitors = &self.shared.monitors;
         if monitors.is_any() && !found.spec().is(flag::ADMIN) {
             let database = self.transaction.database().unwrap_or(self.caller.database);
             monitors.show(database, self.caller.entry.address, redacted::words(found, words));

@@ -1,13 +1,13 @@
 //! The commands that a connection has taken at one time: each is admitted, understood, and put on its way.
 
 use super::{Batch, Connection, Inlet, Pending};
+use crate::actors::cycles;
 use crate::actors::redis::output::Output;
-use crate::actors::redis::tallies::Counter;
 use crate::actors::redis::turn::Turn;
 use crate::actors::redis::{keyspace, server};
 use crate::actors::rounds::Round;
 use crate::kv::parse::{ConnectionCommand, Parsed, Resolved, ServerCommand, parse, resolve};
-use crate::kv::spec::{Name, lookup, lookup_subcommand};
+use crate::kv::spec::Name;
 use crate::kv::{Command, Question, Reply, ReplyError};
 use crate::net::resp::Request;
 use bytes::Bytes;
@@ -21,7 +21,7 @@ impl Connection {
         inlet: &mut Inlet,
         output: &mut Output<'_, S>,
     ) -> std::io::Result<()> {
-        Counter::Commands.add(requests.len());
+        cycles::took(requests.len());
         let mut batch = Batch {
             start: Instant::now(),
             turn: Turn::new(&self.value_size),
@@ -36,7 +36,7 @@ impl Connection {
             }
             let words = &request.arguments;
             let resolved = resolve(words);
-            let found = resolved.as_ref().ok().copied().or_else(|| misused(words));
+            let found = resolved.as_ref().ok().copied().or_else(|| Resolved::named_by(words));
             last = found;
             let admitted = match resolved {
                 Ok(found) => self.admit(found, words, &mut batch, output).await?.map(|()| found),
@@ -62,7 +62,16 @@ impl Connection {
                 self.carry_out(parsed, (found, words), &mut batch, inlet, output).await?
             };
             let (version, is_shown) = (self.caller.version, self.silence.answers() && has_reply);
-            batch.pending.push(Pending { found, version, is_shown, is_rejected, request });
+            let within = std::mem::take(&mut self.transaction.executed);
+            batch.pending.push(Pending {
+                found,
+                version,
+                is_shown,
+                is_rejected,
+                is_queued,
+                within,
+                request,
+            });
             if self.closing {
                 break;
             }
@@ -126,6 +135,9 @@ impl Connection {
                 self.watch(batch, keys, output).await?;
             }
             Ok(Parsed::Connection(command)) => {
+                if command == ConnectionCommand::Sync {
+                    self.flush(batch, output).await?;
+                }
                 // CLIENT LIST shows itself.
                 self.caller.entry.set_last(found, self.caller.version);
                 let Some(reply) = self.connection(command).await else {
@@ -167,15 +179,6 @@ impl Connection {
 fn unanswered(batch: &mut Batch) -> bool {
     batch.turn.ready(Reply::Ok);
     false
-}
-
-/// The command that was given a wrong number of arguments.
-fn misused(words: &[Bytes]) -> Option<Resolved> {
-    let command = lookup(words.first()?)?;
-    Some(Resolved {
-        command,
-        subcommand: words.get(1).and_then(|word| lookup_subcommand(command, word)),
-    })
 }
 
 /// Whether a command is carried out at once although others are being queued.

@@ -1,6 +1,7 @@
 //! Commands on the connection itself: who the client is, and in which protocol it is answered.
 
 use super::Connection;
+use crate::actors::redis::functions;
 use crate::actors::redis::transaction::Transaction;
 use crate::actors::router::Mode;
 use crate::kv::parse::{
@@ -8,6 +9,9 @@ use crate::kv::parse::{
 };
 use crate::kv::{Reply, ReplyError};
 use crate::net::resp::RespVersion;
+
+const NO_REPLICAS: &str = "replication is Raft, which no Redis can follow: `eraftctl backup` \
+    writes the keys as a dump file, MONITOR and key events show what changes";
 
 impl Connection {
     /// Commands on the connection itself; `None` is answered with silence.
@@ -28,7 +32,7 @@ impl Connection {
                 self.caller.version = RespVersion::Resp2;
                 self.caller.login.reset();
                 self.silence.reset();
-                self.readonly = false;
+                (self.readonly, self.no_touch, self.wants_functions) = (false, false, false);
                 self.transaction = Transaction::default();
                 self.stop_listening();
                 self.show_user();
@@ -58,6 +62,14 @@ impl Connection {
             | ConnectionCommand::Leave(..) => unreachable!("they are answered in another way"),
             ConnectionCommand::Select(number) => self.select(number),
             ConnectionCommand::Client(command) => return self.client(command).await,
+            ConnectionCommand::OnlyFunctions => {
+                self.wants_functions = true;
+                Reply::Ok
+            }
+            ConnectionCommand::Sync if self.wants_functions => {
+                Box::pin(functions::dump_file(&self.caller)).await
+            }
+            ConnectionCommand::Sync => ReplyError::err(NO_REPLICAS).into(),
             ConnectionCommand::Monitor => {
                 self.set_monitor(true);
                 Reply::Ok
@@ -152,6 +164,7 @@ impl Connection {
                 Reply::Ok
             }
             ClientCommand::NoTouch(on) => {
+                self.no_touch = on;
                 self.caller.entry.change(|about| about.no_touch = on);
                 Reply::Ok
             }

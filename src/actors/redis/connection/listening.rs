@@ -86,7 +86,7 @@ impl Connection {
     pub(super) fn set_monitor(&mut self, is_on: bool) {
         if std::mem::replace(&mut self.is_monitor, is_on) != is_on {
             let entry = &self.caller.entry;
-            self.caller.port.registry.monitors.set(entry.id, is_on.then(|| entry.ear.clone()));
+            self.shared.monitors.set(entry.id, is_on.then(|| entry.ear.clone()));
             entry.change(|about| about.is_monitor = is_on);
         }
     }

@@ -4,12 +4,12 @@ use super::{Batch, Connection, Pending};
 use crate::actors::redis::denials::Context;
 use crate::actors::redis::output::Output;
 use crate::actors::redis::slowlog::{self, Slow};
-use crate::actors::redis::tallies::{self, End};
 use crate::actors::redis::turn::{Turn, value_bytes};
+use crate::actors::tallies;
 use crate::kv::acl::Denial;
 use crate::kv::parse::{Parsed, Resolved, parse, resolve};
 use crate::kv::spec::{Name, flag};
-use crate::kv::{Reply, ReplyError};
+use crate::kv::{End, Reply, ReplyError};
 use bytes::Bytes;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -53,12 +53,16 @@ impl Connection {
             } else if is_repeated {
                 reply = Box::pin(self.repeat(&pending.request.arguments, output)).await?;
             }
+            if pending.has(Name::Object) {
+                Box::pin(self.tell_uses(&pending, &mut reply)).await;
+            }
             let end = match reply {
                 _ if pending.is_rejected => End::Rejected,
                 Reply::Error(_) if words.is_none() => End::Failed,
                 _ => End::Done,
             };
             self.count(&pending, took, end);
+            self.count_within(&pending, took, &reply);
             if let Some(words) = words {
                 if pending.is_shown {
                     self.tell_at_length(&words, pending.version, output).await?;
@@ -96,8 +100,26 @@ impl Connection {
         }
     }
 
+    /// What was queued counts when it is carried out.
     fn count(&self, pending: &Pending, took: Duration, end: End) {
-        tallies::count(pending.found, took, end, self.caller.login.policy.tuning.tracks_latency);
+        if !pending.is_queued || end != End::Done {
+            self.count_one(pending.found, &pending.request.arguments, took, end);
+        }
+    }
+
+    fn count_within(&self, pending: &Pending, took: Duration, reply: &Reply) {
+        let Reply::Array(replies) = reply else { return };
+        for ((found, words), reply) in pending.within.iter().zip(replies) {
+            let end = if matches!(reply, Reply::Error(_)) { End::Failed } else { End::Done };
+            self.count_one(Some(*found), words, took, end);
+        }
+    }
+
+    fn count_one(&self, found: Option<Resolved>, words: &[Bytes], took: Duration, end: End) {
+        tallies::count(found, took, end, self.caller.login.policy.tuning.tracks_latency);
+        if let Some(found) = found.filter(|_| end != End::Rejected) {
+            self.touch(found, words);
+        }
     }
 
     fn count_errors(&self, pending: &Pending, reply: &Reply) {

@@ -1,9 +1,10 @@
 //! The sections of INFO that tell of this process. What Redis counts and never happens here (forks, evictions,
-//! dump files) is told as by a Redis in which it has not happened yet. What is not measured is left out.
+//! dump files) is told as by a Redis in which it has not happened yet.
 
+use crate::actors::process;
 use crate::actors::redis::caller::Caller;
 use crate::actors::redis::memory::{Memory, human};
-use crate::actors::redis::tallies::Counter;
+use crate::actors::tallies::{self, Counter};
 use crate::kv::{REDIS_VERSION, Topic};
 use nix::sys::resource::{UsageWho, getrusage};
 use std::fmt::{Display, Write};
@@ -45,15 +46,21 @@ pub(super) fn server(caller: &Caller, out: &mut Lines) {
     out.add("redis_mode", if caller.port.kind.is_cluster() { "cluster" } else { "standalone" });
     out.add("os", std::env::consts::OS);
     out.add("arch_bits", usize::BITS);
+    out.add("monotonic_clock", "POSIX clock_gettime");
     out.add("multiplexing_api", "epoll");
+    out.add("atomicvar_api", "rust-std");
+    // As of a Redis that another compiler has built.
+    out.add("gcc_version", "0.0.0");
     out.add("process_id", std::process::id());
-    out.add("process_supervised", "no");
+    let is_supervised = std::env::var_os("NOTIFY_SOCKET").is_some();
+    out.add("process_supervised", if is_supervised { "systemd" } else { "no" });
     out.add("run_id", format!("{:040x}", caller.port.run_id));
     out.add("tcp_port", local.port());
     out.add("server_time_usec", shared.wall().0.saturating_mul(1_000));
     out.add("uptime_in_seconds", seconds);
     out.add("uptime_in_days", seconds / 86_400);
     out.each("hz configured_hz", 10);
+    out.add("lru_clock", shared.wall().0 / 1_000 % (1 << 24));
     out.add("executable", std::env::current_exe().unwrap_or_default().display());
     out.add("config_file", "");
     out.add("listener0", format!("name=tcp,bind={},port={}", local.ip(), local.port()));
@@ -71,6 +78,7 @@ pub(super) fn clients(caller: &Caller, out: &mut Lines) {
     out.add("client_recent_max_output_buffer", largest(1));
     out.add("blocked_clients", registry.blocked.load(Relaxed));
     out.add("tracking_clients", shared.trackers.counts()[0]);
+    out.add("clients_in_timeout_table", registry.impatient.load(Relaxed));
     let (keys, ending) = registry.awaited_keys();
     out.add("total_blocking_keys", keys);
     out.add("total_blocking_keys_on_nokey", ending);
@@ -82,20 +90,49 @@ pub(super) fn memory(caller: &Caller, out: &mut Lines) {
     out.bytes("used_memory_rss", memory.resident);
     out.bytes("used_memory_peak", memory.peak);
     out.add("used_memory_peak_perc", format!("{:.2}%", memory.percent_of_peak()));
+    out.add("used_memory_overhead", memory.overhead());
+    out.add("used_memory_startup", memory.startup);
     out.add("used_memory_dataset", memory.dataset);
+    out.add("used_memory_dataset_perc", format!("{:.2}%", memory.dataset_percent()));
     out.bytes("total_system_memory", memory.limit);
-    // A script's memory goes with it.
-    out.bytes("used_memory_lua", 0);
+    programs(&memory, out);
     out.bytes("maxmemory", 0);
     out.add("maxmemory_policy", "noeviction");
-    // What is resident by what is used, which are one number here.
-    out.add("mem_fragmentation_ratio", "1.00");
+    allocator(memory.resident, out);
     out.add("mem_clients_normal", memory.clients);
-    out.add("mem_allocator", "mimalloc");
-    out.each("mem_fragmentation_bytes mem_not_counted_for_evict mem_replication_backlog mem_clients_slaves \
-         active_defrag_running lazyfree_pending_objects lazyfreed_objects", 0);
+    out.each("mem_clients_slaves mem_total_replication_buffers", memory.replication);
+    out.add("mem_cluster_links", memory.links);
+    out.each(
+        "mem_not_counted_for_evict mem_replication_backlog mem_aof_buffer active_defrag_running \
+         lazyfree_pending_objects lazyfreed_objects",
+        0,
+    );
     out.add("memory_limit", memory.limit);
     out.add("clients_waiting_for_memory", registry.room.waiting() + registry.answers.waiting());
+}
+
+fn programs(memory: &Memory, out: &mut Lines) {
+    // No interpreter outlasts its script.
+    out.bytes("used_memory_lua", 0);
+    out.each("used_memory_vm_eval used_memory_vm_functions", 0);
+    out.bytes("used_memory_vm_total", 0);
+    out.add("used_memory_scripts_eval", memory.programs.script_bytes);
+    out.add("number_of_cached_scripts", memory.programs.scripts);
+    out.add("number_of_functions", memory.programs.functions);
+    out.add("number_of_libraries", memory.programs.libraries);
+    out.add("used_memory_functions", memory.programs.library_bytes);
+    out.bytes("used_memory_scripts", memory.program_bytes());
+}
+
+/// As Redis does with an allocator that keeps no statistics: from what is used and what is resident, which are one
+/// number here.
+fn allocator(resident: u64, out: &mut Lines) {
+    out.add("mem_allocator", "mimalloc");
+    out.each("allocator_allocated allocator_active allocator_resident", resident);
+    for name in ["allocator_frag", "allocator_rss", "rss_overhead", "mem_fragmentation"] {
+        out.add(&format!("{name}_ratio"), "1.00");
+        out.add(&format!("{name}_bytes"), 0);
+    }
 }
 
 pub(super) fn persistence(caller: &Caller, out: &mut Lines) {
@@ -115,16 +152,31 @@ pub(super) fn persistence(caller: &Caller, out: &mut Lines) {
     out.each("rdb_last_bgsave_status aof_last_bgrewrite_status aof_last_write_status", "ok");
     out.add("rdb_last_save_time", shared.wall().0 / 1_000);
     out.add("aof_enabled", 1);
+    out.add("aof_current_size", shared.disk.log_bytes.load(Relaxed));
+    // The log is never rewritten, and no write or sync is put off.
+    out.each("aof_base_size aof_pending_rewrite aof_buffer_length aof_pending_bio_fsync aof_delayed_fsync", 0);
     out.add("durability", "every acknowledged write is synced on a majority");
     out.add("disk_low", u8::from(shared.disk.low.load(Relaxed)));
     out.add("disk_slow", u8::from(shared.health().slow));
 }
 
-const COUNTERS: [(&str, Counter); 10] = [
+const COUNTERS: &[(&str, Counter)] = &[
     ("total_connections_received", Counter::Connections),
     ("total_commands_processed", Counter::Commands),
     ("total_net_input_bytes", Counter::BytesIn),
     ("total_net_output_bytes", Counter::BytesOut),
+    ("total_net_repl_input_bytes", Counter::ReplicatedIn),
+    ("total_net_repl_output_bytes", Counter::ReplicatedOut),
+    ("total_reads_processed", Counter::Reads),
+    ("total_writes_processed", Counter::Writes),
+    ("reply_buffer_expands", Counter::BuffersGrown),
+    ("reply_buffer_shrinks", Counter::BuffersShrunk),
+    ("sync_full", Counter::SnapshotsSent),
+    ("keyspace_hits", Counter::Hits),
+    ("keyspace_misses", Counter::Misses),
+    ("expired_keys", Counter::ExpiredKeys),
+    ("expired_subkeys", Counter::ExpiredFields),
+    ("expired_time_cap_reached_count", Counter::SweepsCut),
     ("rejected_connections", Counter::RejectedConnections),
     ("total_error_replies", Counter::Errors),
     ("acl_access_denied_auth", Counter::DeniedLogins),
@@ -140,11 +192,13 @@ pub(super) fn stats(caller: &Caller, out: &mut Lines) {
     out.add("instantaneous_ops_per_sec", Counter::Commands.per_second().round());
     out.add("instantaneous_input_kbps", kilobytes(Counter::BytesIn));
     out.add("instantaneous_output_kbps", kilobytes(Counter::BytesOut));
-    let names = ["keyspace_hits", "keyspace_misses", "expired_keys", "expired_subkeys"];
-    names
-        .iter()
-        .zip(&shared.key_counts)
-        .for_each(|(name, count)| out.add(name, count.load(Relaxed)));
+    out.add("instantaneous_input_repl_kbps", kilobytes(Counter::ReplicatedIn));
+    out.add("instantaneous_output_repl_kbps", kilobytes(Counter::ReplicatedOut));
+    // Keys go in the order of their deadlines: no samples are drawn.
+    out.add("expired_stale_perc", "0.00");
+    out.add("expire_cycle_cpu_milliseconds", Counter::ExpiryNanos.get() / 1_000_000);
+    out.add("dump_payload_sanitizations", tallies::calls_of("restore"));
+    event_loops(out);
     out.add("pubsub_channels", shared.hub.count(Topic::Channel));
     out.add("pubsub_patterns", shared.hub.count(Topic::Pattern));
     out.add("pubsubshard_channels", shared.hub.count(Topic::Sharded));
@@ -152,13 +206,31 @@ pub(super) fn stats(caller: &Caller, out: &mut Lines) {
     out.add("tracking_total_keys", keys);
     out.add("tracking_total_items", items);
     out.add("tracking_total_prefixes", prefixes);
-    out.each("sync_full sync_partial_ok sync_partial_err evicted_keys evicted_clients total_eviction_exceeded_time \
+    out.each("sync_partial_ok sync_partial_err evicted_keys evicted_clients total_eviction_exceeded_time \
          current_eviction_exceeded_time latest_fork_usec total_forks migrate_cached_sockets \
          slave_expires_tracked_keys active_defrag_hits active_defrag_misses active_defrag_key_hits \
          active_defrag_key_misses total_active_defrag_time current_active_defrag_time \
          unexpected_error_replies io_threaded_reads_processed io_threaded_writes_processed", 0);
     out.add("request_bytes_in_flight", shared.requests.bytes.load(Relaxed));
     out.add("forwarded_answers_lost", shared.requests.answers_lost.load(Relaxed));
+}
+
+fn event_loops(out: &mut Lines) {
+    let cycles = Counter::Cycles.per_second();
+    let nanos_each = Counter::CycleNanos.per_second() / cycles.max(1.0);
+    out.add("eventloop_cycles", Counter::Cycles.get());
+    out.add("eventloop_duration_sum", Counter::CycleNanos.get() / 1_000);
+    out.add("eventloop_duration_cmd_sum", Counter::CommandNanos.get() / 1_000);
+    out.add("instantaneous_eventloop_cycles_per_sec", cycles.round());
+    out.add("instantaneous_eventloop_duration_usec", (nanos_each / 1_000.0).round());
+}
+
+pub(super) fn debug(_: &Caller, out: &mut Lines) {
+    // The log has a thread of its own.
+    out.add("eventloop_duration_aof_sum", 0);
+    out.add("eventloop_duration_cron_sum", Counter::TickNanos.get() / 1_000);
+    out.add("eventloop_duration_max", Counter::CycleNanosMax.get() / 1_000);
+    out.add("eventloop_cmd_per_cycle_max", Counter::CycleCommandsMax.get());
 }
 
 pub(super) fn cpu(_: &Caller, out: &mut Lines) {
@@ -170,5 +242,9 @@ pub(super) fn cpu(_: &Caller, out: &mut Lines) {
                 format!("{}.{:06}", time.tv_sec(), time.tv_usec()),
             );
         }
+    }
+    if let Some([system, user]) = process::main_thread_seconds() {
+        out.add("used_cpu_sys_main_thread", format!("{system:.6}"));
+        out.add("used_cpu_user_main_thread", format!("{user:.6}"));
     }
 }

@@ -6,7 +6,7 @@ use crate::kv::{Command, EventClasses, Interest, Notices};
 fn listening() -> Replica {
     let mut replica = Replica::new();
     let events = EventClasses::parse(b"AEn").unwrap();
-    replica.machine.set_interest(Interest { events, changes: true });
+    replica.machine.set_interest(Interest { events, changes: true, calls: true });
     replica
 }
 

@@ -1,8 +1,8 @@
-//! MONITOR: connections that are shown what the clients of this node send.
+//! MONITOR: connections that are shown what the clients of this node send, and what scripts do here.
 
 use crate::actors::hub::{Ear, Heard};
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, PoisonError, RwLock};
 use std::time::UNIX_EPOCH;
@@ -33,7 +33,7 @@ impl Monitors {
     pub(super) fn show<'a>(
         &self,
         database: u8,
-        client: SocketAddr,
+        client: impl Display,
         words: impl Iterator<Item = &'a [u8]>,
     ) {
         let now = UNIX_EPOCH.elapsed().unwrap_or_default();

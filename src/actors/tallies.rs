@@ -1,9 +1,9 @@
-//! What the ports count, for INFO and for the metrics: since the node began, or CONFIG RESETSTAT.
+//! What a node counts, for INFO and for the metrics: since the node began, or CONFIG RESETSTAT.
 
 use crate::actors::metrics;
-use crate::kv::Reply;
 use crate::kv::parse::Resolved;
 use crate::kv::spec::Spec;
+use crate::kv::{End, Reply};
 use ::metrics::Histogram;
 use bytes::Bytes;
 use std::cell::RefCell;
@@ -13,7 +13,7 @@ use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-/// A number of all connections together.
+/// A number of the whole node.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Counter {
     Connections,
@@ -21,6 +21,31 @@ pub(super) enum Counter {
     Commands,
     BytesIn,
     BytesOut,
+    Reads,
+    Writes,
+    /// Buffers of replies that grew beyond what a connection keeps, and that were given back.
+    BuffersGrown,
+    BuffersShrunk,
+    /// Bytes of Raft's messages and of snapshots.
+    ReplicatedIn,
+    ReplicatedOut,
+    SnapshotsSent,
+    Hits,
+    Misses,
+    ExpiredKeys,
+    ExpiredFields,
+    SweepsCut,
+    /// The time of the entries in which something expired.
+    ExpiryNanos,
+    /// See [`super::cycles`].
+    Cycles,
+    CycleNanos,
+    CycleNanosMax,
+    CycleCommandsMax,
+    /// The time of the cycles that took commands.
+    CommandNanos,
+    /// The time of the warden's ticks.
+    TickNanos,
     Errors,
     DeniedLogins,
     DeniedCommands,
@@ -36,6 +61,23 @@ static RATES: Mutex<[(u64, f64); COUNTERS]> = Mutex::new([(0, 0.0); COUNTERS]);
 impl Counter {
     pub(super) fn add(self, more: usize) {
         COUNTS[self as usize].fetch_add(more as u64, Relaxed);
+    }
+
+    /// For what is often nothing: threads then leave each other's caches alone.
+    pub(super) fn add_some(self, more: u64) {
+        if more > 0 {
+            COUNTS[self as usize].fetch_add(more, Relaxed);
+        }
+    }
+
+    pub(super) fn add_time(self, more: Duration) {
+        self.add_some(more.as_nanos() as u64);
+    }
+
+    pub(super) fn raise_to(self, least: u64) {
+        if self.get() < least {
+            COUNTS[self as usize].fetch_max(least, Relaxed);
+        }
     }
 
     pub(super) fn get(self) -> u64 {
@@ -92,6 +134,14 @@ impl Tally {
         })
     }
 
+    fn count(&self, end: End, times: u64) {
+        let count = if end == End::Rejected { &self.rejected } else { &self.calls };
+        count.fetch_add(times, Relaxed);
+        if end == End::Failed {
+            self.failed.fetch_add(times, Relaxed);
+        }
+    }
+
     /// Microseconds, and how many calls took less.
     fn cumulative(&self) -> Vec<(u64, u64)> {
         let counts = self.buckets.iter().map(|count| count.load(Relaxed)).enumerate();
@@ -101,17 +151,6 @@ impl Tally {
         });
         sums.collect()
     }
-}
-
-/// What became of a command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum End {
-    /// It was answered.
-    Done,
-    /// It was not understood, or not allowed.
-    Rejected,
-    /// It was answered with an error.
-    Failed,
 }
 
 /// By full name.
@@ -127,35 +166,53 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// A command took so long.
-pub(super) fn count(command: Option<Resolved>, took: Duration, end: End, tracks_latency: bool) {
-    let name = command.map_or("unknown", |found| found.command.name);
-    if end != End::Done {
-        metrics::command_failed(name);
-    }
+fn name_of(command: Option<Resolved>) -> &'static str {
+    command.map_or("unknown", |found| found.command.name)
+}
+
+fn with_tally(command: Option<Resolved>, work: impl FnOnce(&Histogram, &Tally)) {
     KNOWN.with_borrow_mut(|known| {
         let row = command.map_or(std::ptr::null(), |found| std::ptr::from_ref(found.spec()));
         let (histogram, tally) = known.entry(row).or_insert_with(|| {
             let listed = |found: Resolved| {
                 locked(&ALL).entry(found.full_name()).or_insert_with(Tally::with_buckets).clone()
             };
-            (metrics::command(name), command.map_or_else(Tally::with_buckets, listed))
+            (metrics::command(name_of(command)), command.map_or_else(Tally::with_buckets, listed))
         });
+        work(histogram, tally);
+    });
+}
+
+/// A command took so long.
+pub(super) fn count(command: Option<Resolved>, took: Duration, end: End, tracks_latency: bool) {
+    if end != End::Done {
+        metrics::command_failed(name_of(command));
+    }
+    with_tally(command, |histogram, tally| {
         histogram.record(took.as_secs_f64());
+        tally.count(end, 1);
         if end == End::Rejected {
-            tally.rejected.fetch_add(1, Relaxed);
             return;
         }
         let micros = took.as_micros() as u64;
-        tally.calls.fetch_add(1, Relaxed);
         tally.micros.fetch_add(micros, Relaxed);
-        if end == End::Failed {
-            tally.failed.fetch_add(1, Relaxed);
-        }
         if tracks_latency {
             tally.buckets[bucket_of(micros)].fetch_add(1, Relaxed);
         }
     });
+}
+
+/// Scripts asked for a command. Its time is theirs.
+pub(super) fn count_in_script(command: Resolved, end: End, times: u64) {
+    with_tally(Some(command), |_, tally| tally.count(end, times));
+    if end != End::Rejected {
+        Counter::Commands.add_some(times);
+    }
+}
+
+/// How often the command of this full name was carried out.
+pub(super) fn calls_of(name: &str) -> u64 {
+    locked(&ALL).get(name).map_or(0, |tally| tally.calls.load(Relaxed))
 }
 
 /// Kinds of errors that are counted: scripts may make up their own.
@@ -166,12 +223,17 @@ static ERRORS: Mutex<BTreeMap<String, u64>> = Mutex::new(BTreeMap::new());
 /// A client got an error of this code.
 pub(super) fn refused(code: &str) {
     metrics::error(code);
-    Counter::Errors.add(1);
+    count_errors(code, 1);
+}
+
+/// A client or a script did, so many times.
+pub(super) fn count_errors(code: &str, times: u64) {
+    Counter::Errors.add_some(times);
     let mut errors = locked(&ERRORS);
     if let Some(count) = errors.get_mut(code) {
-        *count += 1;
+        *count += times;
     } else if errors.len() < ERRORS_MAX {
-        errors.insert(code.to_owned(), 1);
+        errors.insert(code.to_owned(), times);
     }
 }
 
