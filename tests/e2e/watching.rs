@@ -94,6 +94,7 @@ fn what_clients_do_is_counted_and_shown_without_passwords() {
     says(&mut client, "LATENCY GRAPH command", "#");
     says(&mut client, "WAITAOF 1 0 0", "[:1, :0]");
     what_scripts_and_transactions_do_is_counted(&cluster);
+    redis_cli_gets_functions_and_no_debugger(&mut client);
 }
 
 fn what_scripts_and_transactions_do_is_counted(cluster: &Cluster) {
@@ -122,13 +123,19 @@ fn what_scripts_and_transactions_do_is_counted(cluster: &Cluster) {
             "{start} in {info}"
         );
     }
+}
+
+fn redis_cli_gets_functions_and_no_debugger(client: &mut Client) {
+    says(client, "SCRIPT DEBUG YES", "no debugger");
+    says(client, "EVAL return(1) 0", "not run");
+    says(client, "EVAL return(1) 0", ":1");
     client.command(&[
         "FUNCTION",
         "LOAD",
         "#!lua name=l\nredis.register_function('f', function() end)",
     ]);
-    says(&mut client, "SYNC", "eraftctl backup");
-    says(&mut client, "REPLCONF rdb-filter-only functions", "+OK");
+    says(client, "SYNC", "eraftctl backup");
+    says(client, "REPLCONF rdb-filter-only functions", "+OK");
     let Reply::Bulk(file) = client.line("SYNC") else { panic!("no file") };
     let mut file = DumpFile::new(&file[..]).expect("a dump");
     assert!(matches!(file.next_record(), Ok(Some(Record::Functions(_)))));

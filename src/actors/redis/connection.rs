@@ -109,6 +109,8 @@ pub(super) struct Connection {
     no_touch: bool,
     /// REPLCONF has asked that SYNC brings no keys.
     wants_functions: bool,
+    /// The command before asked for the debugger of scripts.
+    wants_debugger: bool,
     transaction: Transaction,
     listening: Listening,
     value_size: ValueSize,
@@ -133,6 +135,7 @@ impl Connection {
             readonly: false,
             no_touch: false,
             wants_functions: false,
+            wants_debugger: false,
             transaction: Transaction::default(),
             listening,
             value_size,

@@ -37,7 +37,20 @@ impl Connection {
         Ok(self
             .permit(found, words)
             .and_then(|()| self.may_ask(found))
+            .and_then(|()| self.refuse_debugging(found, words))
             .map(|()| self.show(found, words)))
+    }
+
+    /// `redis-cli --ldb` overlooks that SCRIPT DEBUG is refused, and sends a script of which its user expects that
+    /// it changes nothing.
+    fn refuse_debugging(&mut self, found: Resolved, words: &[Bytes]) -> Result<(), ReplyError> {
+        let asks = found.command.id == Name::Script
+            && found.spec().name == "debug"
+            && words.last().is_some_and(|mode| !mode.eq_ignore_ascii_case(b"NO"));
+        if std::mem::replace(&mut self.wants_debugger, asks) && found.command.id == Name::Eval {
+            return Err(ReplyError::err("there is no debugger for scripts: this one was not run"));
+        }
+        Ok(())
     }
 
     fn is_paused(&self, found: Resolved) -> bool {
