@@ -35,7 +35,9 @@ fn a_key_expires_once_also_if_it_is_written_before_the_sweep_comes() {
     assert_eq!(events_of(&notices, "text"), ["expired", "new", "set"]);
     assert_eq!(events_of(&notices, "hash"), ["new", "hset", "hexpire", "hexpired", "del"]);
     assert_eq!(notices.expired, 202);
-    let counts = Notices { expired: 202, expired_fields: 1, ..Notices::default() };
+    let sweeps_cut = notices.sweeps_cut;
+    assert!(sweeps_cut > 0, "so many do not go with one entry");
+    let counts = Notices { expired: 202, expired_fields: 1, sweeps_cut, ..Notices::default() };
     assert_eq!(unheard.machine.take_notices(), counts);
     assert!(heard.dump() == unheard.dump(), "listening changes no row");
 }
