@@ -38,7 +38,8 @@ impl Disk {
     }
 
     fn make(&self) {
-        must("truncate", &["--size", "0", text(&self.image)]);
+        // Another file: a container that is starting anywhere has a copy of all mounts, and keeps the old one in use.
+        must("rm", &["-f", text(&self.image)]);
         must("truncate", &["--size", SIZE, text(&self.image)]);
         must("mkfs.ext4", &["-q", "-F", "-m", "0", text(&self.image)]);
         self.mount();

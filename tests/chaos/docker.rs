@@ -1,6 +1,7 @@
 //! The containers, their network and their disks.
 
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use crate::disk::Disk;
 use crate::nodes::{NODES, Nodes};
@@ -92,9 +93,26 @@ impl Cluster {
         self.run(node, None);
     }
 
-    /// Does this to a node's container: `kill`, `start`, `pause` …
+    /// Does this to a node's container: `kill`, `start` …
     pub(crate) fn tell(&self, what: &str, node: u16) {
         must("docker", &[what, &self.nodes.container(node)]);
+    }
+
+    /// Lets a node stand still, and waits for the writes that it had begun. Not by `docker pause`, which gives up on a
+    /// busy machine ("unable to freeze").
+    pub(crate) fn halt(&self, node: u16) {
+        let (process, begun) = (self.nodes.process(node), Instant::now());
+        must("kill", &["-STOP", &process]);
+        while !must("ps", &["-L", "-o", "state=", "-p", &process]).lines().all(|state| state == "T")
+        {
+            assert!(begun.elapsed() < Duration::from_secs(60), "node {node} does not stand still");
+            std::thread::sleep(Duration::from_millis(20));
+        }
+    }
+
+    /// Lets it go on.
+    pub(crate) fn resume(&self, node: u16) {
+        must("kill", &["-CONT", &self.nodes.process(node)]);
     }
 
     /// A node's disk.

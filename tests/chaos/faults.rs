@@ -10,7 +10,7 @@ use crate::delay::{TUN, delay};
 use crate::docker::Cluster;
 use crate::network::{Fate, disturb, everybody, heal};
 use crate::nodes::NODES;
-use crate::shell::{must, run};
+use crate::shell::run;
 
 /// A group that gives all its buckets away, and takes its share again.
 const GUEST: &str = "2";
@@ -158,7 +158,11 @@ impl Nemesis {
     }
 
     fn tell_all(&self, what: &str) {
-        everybody().into_iter().for_each(|node| self.cluster.tell(what, node));
+        std::thread::scope(|scope| {
+            for node in everybody() {
+                scope.spawn(move || self.cluster.tell(what, node));
+            }
+        });
     }
 
     fn ctl(&self, words: &[&str]) {
@@ -178,9 +182,9 @@ impl Nemesis {
             }
             Fault::Restart => self.cluster.tell("restart", node),
             Fault::Pause => {
-                self.cluster.tell("pause", node);
+                self.cluster.halt(node);
                 self.wait();
-                self.cluster.tell("unpause", node);
+                self.cluster.resume(node);
             }
             Fault::Alone | Fault::Deaf | Fault::Link | Fault::Loss => self.part(fault, node),
             Fault::Delay => {
@@ -268,7 +272,7 @@ impl Nemesis {
     fn cut_power(&mut self, nodes: &[u16]) {
         // A process that stands still writes nothing, and its file system has not written all.
         for node in nodes {
-            must("docker", &["kill", "-s", "STOP", &self.cluster.nodes.container(*node)]);
+            self.cluster.halt(*node);
         }
         for node in nodes {
             self.cluster.disk(*node).keep();

@@ -29,7 +29,9 @@ impl Nodes {
 
     /// The number of its process.
     pub(crate) fn process(&self, node: u16) -> String {
-        must("docker", &["inspect", "-f", "{{.State.Pid}}", &self.container(node)])
+        let process = must("docker", &["inspect", "-f", "{{.State.Pid}}", &self.container(node)]);
+        assert_ne!(process, "0", "node {node} has ended\n{}", self.node_logs());
+        process
     }
 
     /// A node's address.
