@@ -1,24 +1,47 @@
 //! How far the replicas here are that are compared with others: by group, what was asked for last.
 
-use crate::ids::GroupId;
+use super::metrics;
+use crate::ids::{GroupId, Index};
+use crate::kv::StateDigest;
 use crate::net::message::Comparison;
+use crate::shard::Table;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError};
+use xxhash_rust::xxh3::xxh3_64;
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
-pub(crate) struct Comparisons(Mutex<BTreeMap<GroupId, (u64, Comparison)>>);
+pub(crate) struct Comparisons {
+    asked: Mutex<BTreeMap<GroupId, (u64, Comparison)>>,
+    /// The newest table of the config group's replica here; never one that another node has told.
+    table: Mutex<Option<Arc<Table>>>,
+}
 
 impl Comparisons {
+    pub(crate) fn set_table(&self, table: &Arc<Table>) {
+        *self.table.lock().unwrap_or_else(PoisonError::into_inner) = Some(table.clone());
+    }
+
+    /// The config group's replica as it is now. Its version stands for the entry.
+    pub(crate) fn of_table(&self) -> Comparison {
+        let table = self.table.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let Some(table) = table else { return Comparison::Reading };
+        let others = xxh3_64(&table.encode_with_settings());
+        let (index, digest) =
+            (Index(table.version.0), StateDigest { others, ..StateDigest::default() });
+        metrics::compared(GroupId::CONFIG, index, &digest);
+        Comparison::Read { index, digest }
+    }
+
     /// How far the one of this name is.
     pub(crate) fn get(&self, group: GroupId, name: u64) -> Comparison {
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
         let known = known.get(&group).filter(|(known, _)| *known == name);
         known.map_or(Comparison::Ahead, |(_, comparison)| comparison.clone())
     }
 
     pub(crate) fn set(&self, group: GroupId, name: u64, comparison: Comparison) {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
         known.insert(group, (name, comparison));
     }
 }

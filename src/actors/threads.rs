@@ -393,6 +393,7 @@ impl ApplySink for NodeSink {
     }
 
     fn table(&mut self, table: &Arc<Table>) {
+        self.shared.comparisons.set_table(table);
         self.tables.send_if_modified(|newest| {
             let newer = newest.as_ref().is_none_or(|newest| newest.stamp() < table.stamp());
             if newer {

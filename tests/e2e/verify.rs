@@ -74,7 +74,9 @@ fn replicas_are_compared_while_clients_write_and_one_that_differs_is_named() {
         assert_eq!(group["equal"], json!([1, 2, 3]), "{group}");
     }
     let (_, page) = cluster.http_get(2, "/metrics");
-    assert!(page.contains("eraft_verify_digest{group=\"1\"}"), "{page}");
+    for group in 0..=1 {
+        assert!(page.contains(&format!("eraft_verify_digest{{group=\"{group}\"}}")), "{page}");
+    }
 
     cluster.stop();
     tamper(&cluster.folder.join("node-3").join("data").join("state"));

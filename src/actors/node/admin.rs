@@ -79,6 +79,9 @@ impl Admin {
             AdminRequest::Transfer { group, to } => self.transfer(group, to),
             AdminRequest::Panic { group } => self.panic(group),
             AdminRequest::Shift { seconds } => self.shift(seconds),
+            AdminRequest::Compared { group: GroupId::CONFIG, .. } => {
+                AdminResponse::Compared(self.shared.comparisons.of_table())
+            }
             AdminRequest::Compared { group, name } => {
                 AdminResponse::Compared(self.shared.comparisons.get(group, name))
             }

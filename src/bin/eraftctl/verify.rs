@@ -1,4 +1,4 @@
-//! `verify`: whether the replicas of each data group are the same.
+//! `verify`: whether the replicas of each group are the same.
 
 use crate::answer::{Answer, Trouble, print, print_json, say};
 use crate::look::{id, look};
@@ -19,12 +19,13 @@ const LOOK: Duration = Duration::from_millis(200);
 const WORD: Duration = Duration::from_secs(5);
 /// How long a node may take to answer.
 const ANSWER: Duration = Duration::from_secs(5);
+const BEHIND: &str = "it has not come to the entry at which the others were read";
 
 /// What was found of a group; `--json` prints a list of these.
 #[derive(Debug, PartialEq, Serialize)]
 struct Report {
     group: u32,
-    /// The entry at which the replicas were compared.
+    /// The entry at which the replicas were compared; of the config group, the version of its table.
     entry: Option<u64>,
     /// Nodes whose replicas are the same: most of them, if not all.
     equal: Vec<u32>,
@@ -63,24 +64,34 @@ pub(crate) async fn run(reach: &Reach, only: Option<GroupId>) -> Result<Answer, 
         .filter(|(_, status)| status.is_ok())
         .filter_map(|said| Some((id(said)?, &*said.0.address)))
         .collect();
-    let groups = table.groups.iter().filter(|(group, _)| **group != GroupId::CONFIG);
-    let groups: Vec<_> =
-        groups.filter(|(group, _)| only.is_none_or(|only| only == **group)).collect();
+    let mut groups: Vec<_> =
+        table.groups.iter().filter(|(group, _)| only.is_none_or(|only| only == **group)).collect();
+    groups.sort_by_key(|(group, _)| **group == GroupId::CONFIG);
     if groups.is_empty() {
-        return Err(Trouble::new("there is no such data group; `eraftctl query` lists them"));
+        return Err(Trouble::new("there is no such group; `eraftctl query` lists them"));
     }
     let mut reports = Vec::new();
     for (group, info) in groups {
         let name = getrandom::u64().map_err(|error| Trouble::new(error.to_string()))?;
-        let request = AdminRequest::Compare { group: *group, name };
-        match reach.client().await?.ask(&request).await? {
-            AdminResponse::Started => {}
-            AdminResponse::Refused(why) => return refused(reach, &why),
-            _ => {
-                return Err(Trouble::new("the node gave an answer that does not fit the question"));
+        if *group != GroupId::CONFIG {
+            match reach.client().await?.ask(&AdminRequest::Compare { group: *group, name }).await? {
+                AdminResponse::Started => {}
+                AdminResponse::Refused(why) => return refused(reach, &why),
+                _ => {
+                    return Err(Trouble::new(
+                        "the node gave an answer that does not fit the question",
+                    ));
+                }
             }
         }
-        let found = wait(reach, &addresses, (*group, name), info).await;
+        let Some(found) = wait(reach, &addresses, (*group, name), info).await else {
+            let why = "the config group is compared once all its nodes run a newer program";
+            if only.is_some() {
+                return refused(reach, why);
+            }
+            say(why);
+            continue;
+        };
         let report = judge(*group, found);
         if !reach.json {
             print(report.text())?;
@@ -104,13 +115,13 @@ pub(crate) async fn run(reach: &Reach, only: Option<GroupId>) -> Result<Answer, 
 
 type Found = BTreeMap<NodeId, Result<(Index, StateDigest), String>>;
 
-/// Asks all nodes of a group until each has read its replica.
+/// Asks all nodes of a group until each has read its replica; `None` if one is too old for that.
 async fn wait(
     reach: &Reach,
     addresses: &BTreeMap<NodeId, &str>,
     (group, name): (GroupId, u64),
     info: &GroupInfo,
-) -> Found {
+) -> Option<Found> {
     let (deadline, mut told) = (Instant::now() + reach.timeout, Instant::now());
     let mut left: Vec<NodeId> = info.replicas.iter().chain(&info.observers).copied().collect();
     let mut found = Found::new();
@@ -131,7 +142,8 @@ async fn wait(
                     AdminResponse::Compared(Comparison::Failed(why)) | AdminResponse::Failed(why),
                 ) => (Some(Err(why)), ""),
                 Ok(AdminResponse::Compared(Comparison::Reading)) => (None, "it is still reading"),
-                Ok(_) => (None, "it has not come to the entry at which the others were read"),
+                Ok(_) if group == GroupId::CONFIG => return None,
+                Ok(_) => (None, BEHIND),
                 Err(_) => (None, "it does not answer"),
             };
             match done {
@@ -140,8 +152,14 @@ async fn wait(
                 None => left.push(node),
             }
         }
+        if group == GroupId::CONFIG {
+            for node in behind(&found) {
+                found.insert(node, Err(BEHIND.into()));
+                left.extend((!is_last).then_some(node));
+            }
+        }
         if left.is_empty() {
-            return found;
+            return Some(found);
         }
         if told.elapsed() > WORD {
             let names: Vec<_> = left.iter().map(|node| node.0.to_string()).collect();
@@ -150,6 +168,13 @@ async fn wait(
         }
         sleep(LOOK).await;
     }
+}
+
+/// Those that were read at an earlier point than another.
+fn behind(found: &Found) -> Vec<NodeId> {
+    let read = || found.iter().filter_map(|(node, found)| Some((found.as_ref().ok()?.0, *node)));
+    let newest = read().map(|(index, _)| index).max();
+    read().filter(|(index, _)| Some(*index) < newest).map(|(_, node)| node).collect()
 }
 
 /// Who is like whom.
@@ -213,18 +238,23 @@ fn names(nodes: &[u32]) -> String {
 impl Report {
     fn text(&self) -> String {
         let group = self.group;
+        let (point, others) = if GroupId(group) == GroupId::CONFIG {
+            ("version", "the config table")
+        } else {
+            ("entry", "what belongs to no bucket")
+        };
         let mut lines = Vec::new();
         if let Some(entry) = self.entry
             && self.different.is_empty()
         {
             lines.push(format!(
-                "group {group}: the same on {} at entry {entry}",
+                "group {group}: the same on {} at {point} {entry}",
                 names(&self.equal)
             ));
         }
         for one in &self.different {
             let buckets = match &one.buckets[..] {
-                [] => "what belongs to no bucket".to_owned(),
+                [] => others.to_owned(),
                 few if few.len() <= 10 => format!("buckets {}", few.join(", ")),
                 many => format!("buckets {} and more", many[..10].join(", ")),
             };

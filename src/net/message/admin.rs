@@ -75,7 +75,7 @@ pub enum AdminRequest {
         /// Drawn by who asks.
         name: u64,
     },
-    /// What the replica here was at that entry.
+    /// What the replica here was at that entry; that of the config group as it is now.
     Compared {
         /// The group.
         group: GroupId,
