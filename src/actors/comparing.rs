@@ -1,8 +1,8 @@
-//! Reads a replica to compare it with others (`eraftctl verify`): from a view, by a thread of its own, which takes half
-//! of a processor at most.
+//! Reads a replica to compare it with others (`eraftctl verify`): from a view, by a thread of its own, at its [`Pace`].
 
 use super::apply::{OnView, Source};
 use super::metrics;
+use super::pace::Pace;
 use super::shared::Shared;
 use super::supervision::guarded;
 use super::viewed::Viewed;
@@ -10,10 +10,6 @@ use crate::ids::Index;
 use crate::kv::{Machine, StateDigest};
 use crate::net::message::Comparison;
 use std::sync::Arc;
-use std::time::Instant;
-
-/// After so many bytes of rows it pauses for as long as they took.
-const STRETCH_BYTES: usize = 1024 * 1024;
 
 /// A replica has come to the entry at which it is compared. What this answers has to be called with a view of it.
 pub(super) fn compare(shared: &Arc<Shared>, source: Source, index: Index, name: u64) -> OnView {
@@ -52,15 +48,9 @@ fn read(
 ) -> Result<Option<StateDigest>, String> {
     let machine = Machine::open(source.group, source.rows, rows);
     let machine = machine.map_err(|error| error.to_string())?.ok_or("there is no state")?;
-    let (mut bytes, mut begun) = (0, Instant::now());
-    let digest = machine.digest(rows, &mut |more| {
-        bytes += more;
-        if bytes < STRETCH_BYTES {
-            return true;
-        }
-        std::thread::sleep(begun.elapsed());
-        (bytes, begun) = (0, Instant::now());
-        shared.comparisons.get(source.group, name) == Comparison::Reading
+    let mut pace = Pace::new();
+    let digest = machine.digest(rows, &mut |_| {
+        !pace.rest() || shared.comparisons.get(source.group, name) == Comparison::Reading
     });
     if rows.has_failed() {
         Err("a row cannot be read: see the node's log".into())

@@ -32,6 +32,7 @@ pub mod node;
 mod notices;
 mod old_disk;
 mod outbox;
+mod pace;
 pub mod parts;
 mod peers;
 mod policy;

@@ -1,28 +1,25 @@
-//! Reads a replica for a backup (`eraftctl backup`): from a view, by a thread of its own, as fast as it is fetched, and with
-//! half of a processor at most.
+//! Reads a replica for a backup (`eraftctl backup`): from a view, by a thread of its own, as fast as it is fetched and its
+//! [`Pace`] allows.
 
 use super::apply::{OnView, Source};
+use super::pace::Pace;
 use super::savings;
 use super::shared::Shared;
 use super::supervision::guarded;
 use super::viewed::Viewed;
 use crate::kv::{Cut, Machine, Saved};
 use crate::net::message::SavedPiece;
-use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// Bytes of a piece; a larger element goes alone.
 const PIECE_BYTES: usize = 1024 * 1024;
-/// It reads for so long, and then lets others work for as long.
-const SLICE: Duration = Duration::from_millis(5);
 /// Whoever fetches a backup may be away for so long. Its view keeps old rows alive.
-const PATIENCE: Duration = Duration::from_secs(75);
+const PATIENCE: Duration = Duration::from_secs(300);
 
 /// A replica has come to the entry at which it is backed up. What this answers has to be called with a view of it.
-pub(super) fn save(shared: &Arc<Shared>, source: Source, name: u64) -> OnView {
-    let (shared, reader) = (shared.clone(), shared.savings.begin(source.group, name));
+pub(super) fn save(shared: &Shared, source: Source, name: u64) -> OnView {
+    let reader = shared.savings.begin(source.group, name);
     Box::new(move |view| {
-        let own = shared.clone();
         let read = move || {
             let rows = Viewed::new(view);
             let last = guarded(|| read(source, &reader, &rows));
@@ -30,13 +27,11 @@ pub(super) fn save(shared: &Arc<Shared>, source: Source, name: u64) -> OnView {
             let last = last.unwrap_or_else(|panicked| Err(panicked.0));
             let last = last.unwrap_or_else(|why| Some(SavedPiece::Failed(why)));
             if last.is_some_and(|last| reader.put(last, PATIENCE)) {
-                // It may be asked for again.
-                std::thread::sleep(PATIENCE);
+                reader.linger(PATIENCE);
             }
-            own.savings.end(source.group, name);
         };
-        if std::thread::Builder::new().name("backup".into()).spawn(read).is_err() {
-            shared.savings.end(source.group, name);
+        if let Err(error) = std::thread::Builder::new().name("backup".into()).spawn(read) {
+            tracing::warn!(group = source.group.0, "no thread to read a backup with: {error}");
         }
     })
 }
@@ -50,13 +45,9 @@ fn read(
     let Ok(plan) = reader.plan.recv_timeout(PATIENCE) else { return Ok(None) };
     let machine = Machine::open_to_read(source.group, source.rows, rows);
     let machine = machine.map_err(|error| error.to_string())?.ok_or("there is no state")?;
-    let (mut begun, mut goes_on) = (Instant::now(), false);
+    let (mut pace, mut goes_on) = (Pace::new(), false);
     let saved = machine.save(rows, plan.ahead, &plan.known, &mut |bytes, cut| {
-        let worked = begun.elapsed();
-        if worked > SLICE {
-            std::thread::sleep(worked);
-            begun = Instant::now();
-        }
+        pace.rest();
         // Others wait while a value goes on.
         let is_due = bytes.len() >= PIECE_BYTES || (goes_on && cut != Cut::Value);
         if bytes.is_empty() || !(is_due || cut == Cut::End) {
@@ -65,7 +56,7 @@ fn read(
         goes_on = cut == Cut::Value;
         let piece = SavedPiece::Keys { bytes: std::mem::take(bytes).into(), goes_on };
         let is_wanted = reader.put(piece, PATIENCE);
-        begun = Instant::now();
+        pace.begin();
         is_wanted
     });
     let saved = saved.map_err(|row| row.to_string())?;

@@ -16,7 +16,9 @@ const LATER: Duration = Duration::from_secs(1);
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
-pub(crate) struct Savings(Mutex<BTreeMap<GroupId, Arc<Saving>>>);
+pub(crate) struct Savings(Arc<All>);
+
+type All = Mutex<BTreeMap<GroupId, Arc<Saving>>>;
 
 /// One replica.
 #[derive(Debug)]
@@ -34,8 +36,9 @@ struct Pieces {
     last: Option<(u64, SavedPiece)>,
 }
 
-/// The end at which a replica is read.
+/// The end at which a replica is read. The backup is forgotten with it.
 pub(crate) struct Source {
+    all: Arc<All>,
     /// How it is to be read; comes when somebody begins to ask.
     pub(crate) plan: std::sync::mpsc::Receiver<SavedPlan>,
     pieces: mpsc::Sender<SavedPiece>,
@@ -59,15 +62,7 @@ impl Savings {
             pieces: tokio::sync::Mutex::new(Pieces { coming, last: None }),
         };
         lock(&self.0).insert(group, Arc::new(saving));
-        Source { plan, pieces, asked }
-    }
-
-    /// Nobody needs it any more.
-    pub(crate) fn end(&self, group: GroupId, name: u64) {
-        let mut all = lock(&self.0);
-        if all.get(&group).is_some_and(|saving| saving.name == name) {
-            all.remove(&group);
-        }
+        Source { all: self.0.clone(), plan, pieces, asked }
     }
 
     /// A piece, as soon as it is there.
@@ -106,7 +101,21 @@ impl Savings {
     }
 }
 
+impl Drop for Source {
+    fn drop(&mut self) {
+        // Not by its name: the one that has taken its place may have the same.
+        lock(&self.all).retain(|_, saving| !Arc::ptr_eq(&saving.asked, &self.asked));
+    }
+}
+
 impl Source {
+    /// Waits for as long as the last pieces may be asked for.
+    pub(crate) fn linger(&self, patience: Duration) {
+        while !self.pieces.is_closed() && lock(&self.asked).elapsed() < patience {
+            std::thread::sleep(LATER);
+        }
+    }
+
     /// Brings a piece on its way once there is room; whether anybody still wants it.
     pub(crate) fn put(&self, mut piece: SavedPiece, patience: Duration) -> bool {
         loop {
@@ -120,5 +129,23 @@ impl Source {
             }
             std::thread::sleep(Duration::from_millis(2));
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_reader_that_was_replaced_leaves_its_successor_alone() {
+        let (savings, group) = (Savings::default(), GroupId(1));
+        let (first, second) = (savings.begin(group, 7), savings.begin(group, 7));
+        let end = SavedPiece::End { keys: 1, digests: BTreeMap::new() };
+        assert!(!first.put(end.clone(), LATER));
+        drop(first);
+        assert!(second.put(end.clone(), LATER));
+        assert_eq!(savings.ask(group, 7, 0, None).await, end);
+        drop(second);
+        assert_eq!(savings.ask(group, 7, 0, None).await, SavedPiece::Unknown);
     }
 }

@@ -23,6 +23,12 @@ impl<W: Write> DumpOutput<W> {
         Ok(output)
     }
 
+    /// Goes on with a file of which so much is [written](Self::written).
+    pub fn behind(out: W, (bytes, checksum): (u64, u64)) -> Self {
+        // Redis' checksum is a reflected one: `crc` turns the first value round, and not the last.
+        Self { out, checksum: CHECKSUM.digest_with_initial(checksum.reverse_bits()), bytes }
+    }
+
     /// Adds keys, or a piece of one.
     ///
     /// # Errors
@@ -33,9 +39,9 @@ impl<W: Write> DumpOutput<W> {
         self.out.write_all(keys)
     }
 
-    /// Bytes so far.
-    pub fn bytes(&self) -> u64 {
-        self.bytes
+    /// Bytes so far, and their checksum.
+    pub fn written(&self) -> (u64, u64) {
+        (self.bytes, self.checksum.clone().finalize())
     }
 
     /// Ends the file; its checksum, which stands there too.

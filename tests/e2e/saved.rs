@@ -1,21 +1,22 @@
 //! `eraftctl backup` and `restore`: one moment of all groups, which a real Redis loads and any cluster takes back.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::path::Path;
-use std::process::Output;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::process::{Command, Output, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use eraft::rdb::{DumpFile, Part, RdbError, Record, read_value};
 use eraft::shard::bucket_of;
 
 use crate::cluster::Cluster;
 use crate::dumps::{assert_same, client, fill};
-use crate::gate;
 use crate::outside::{Redis, text};
 use crate::resp::Client;
 use crate::scale::pick;
+use crate::stop::Stop;
+use crate::{ctl, gate};
 
 fn path(path: &Path) -> &str {
     path.to_str().expect("a plain name")
@@ -57,12 +58,12 @@ fn what_was_done_after_something_else_is_never_there_without_it() {
     let rounds = pick(100, 8);
     let cluster = Cluster::start_with(gate::half(), &[]);
     let folder = tempfile::tempdir().expect("a temporary folder");
-    let (is_over, writes) = (AtomicBool::new(false), AtomicU64::new(0));
+    let (stop, writes) = (Stop::new(), AtomicU64::new(0));
     let writers = 8;
     thread::scope(|scope| {
         for writer in 0..writers {
             let mut client = client(&cluster.plain(writer as u16 % 3 + 1));
-            let (is_over, writes) = (&is_over, &writes);
+            let (stop, writes) = (&stop, &writes);
             scope.spawn(move || {
                 let names = apart(writer);
                 for number in 1_u64.. {
@@ -70,20 +71,16 @@ fn what_was_done_after_something_else_is_never_there_without_it() {
                         assert!(client.command(&["SET", name, &number.to_string()]).is_ok());
                     }
                     writes.fetch_add(2, Ordering::Relaxed);
-                    if is_over.load(Ordering::Relaxed) {
+                    if stop.told() {
                         return;
                     }
                 }
             });
         }
-        let mut last = 0;
+        let (_ends, mut last) = (stop.at_end(), 0);
         for round in 0..rounds {
             let dir = folder.path().join(round.to_string());
-            let taken = cluster.ctl(&["backup", path(&dir)]);
-            if !taken.status.success() {
-                is_over.store(true, Ordering::Relaxed);
-            }
-            good(&taken);
+            good(&cluster.ctl(&["backup", path(&dir)]));
             let found = numbers(&dir.join("dump.rdb"));
             let number = |name: &str| {
                 found.iter().find(|(key, _)| key == name).map_or(0, |(_, number)| *number)
@@ -96,9 +93,36 @@ fn what_was_done_after_something_else_is_never_there_without_it() {
             assert!(sum >= last, "a later backup has less");
             last = sum;
         }
-        is_over.store(true, Ordering::Relaxed);
         assert!(last > 0 && last <= writes.load(Ordering::Relaxed) + 2 * writers as u64);
     });
+}
+
+/// Kills `eraftctl` as soon as it has come so far.
+fn interrupt(cluster: &Cluster, words: &[&str], mut is_so_far: impl FnMut() -> bool) {
+    let mut program = Command::new(ctl::PROGRAM);
+    program.args(["--dir", path(&cluster.folder)]).args(words).stdout(Stdio::null());
+    let (mut program, begun) = (program.spawn().expect("it starts"), Instant::now());
+    while !is_so_far() && begun.elapsed() < Duration::from_secs(60) {
+        thread::sleep(Duration::from_millis(2));
+    }
+    program.kill().expect("it is ours");
+    let status = program.wait().expect("it is ours");
+    assert!(is_so_far() && status.code().is_none(), "{status}");
+}
+
+/// Takes a backup that is killed on its way. A copy of what that left is of no use afterwards.
+fn back_up_in_two_parts(cluster: &Cluster, dir: &Path) {
+    let notes = || fs::read_to_string(dir.join("notes.part")).unwrap_or_default();
+    interrupt(cluster, &["backup", path(dir), "--rate", "1MB"], || notes().lines().count() >= 3);
+    let copy = tempfile::tempdir().expect("a temporary folder");
+    for name in ["notes.part", "dump.rdb.part"] {
+        fs::copy(dir.join(name), copy.path().join(name)).expect("it is left");
+    }
+    for (dir, said) in [(dir, "going on"), (copy.path(), "beginning anew")] {
+        let finished = cluster.ctl(&["backup", path(dir)]);
+        assert!(finished.status.success() && text(&finished).contains(said), "{}", text(&finished));
+        good(&cluster.ctl(&["restore", "--check", path(dir)]));
+    }
 }
 
 fn assert_all_same(one: &mut Client, other: &mut Client) {
@@ -118,7 +142,7 @@ fn a_backup_is_loaded_by_redis_and_by_any_cluster() {
     fill(&mut ours, 5);
     let folder = tempfile::tempdir().expect("a temporary folder");
     let [first, second] = ["first", "second"].map(|name| folder.path().join(name));
-    good(&cluster.ctl(&["backup", path(&first)]));
+    back_up_in_two_parts(&cluster, &first);
     let again = cluster.ctl(&["backup", path(&first)]);
     assert_eq!(again.status.code(), Some(2), "{}", text(&again));
 
@@ -141,15 +165,17 @@ fn a_backup_is_loaded_by_redis_and_by_any_cluster() {
     good(&cluster.ctl(&["restore", "--check", path(&second)]));
 
     let other = Cluster::start_plain(None);
-    good(&other.ctl(&["restore", path(&second)]));
-    assert_all_same(&mut ours, &mut client(&other.plain(2)));
+    let mut theirs = client(&other.plain(2));
+    interrupt(&other, &["restore", path(&second)], || theirs.line("DBSIZE").integer() > 0);
+    good(&other.ctl(&["restore", "--replace", path(&second)]));
+    assert_all_same(&mut ours, &mut theirs);
 
     // A byte of the earlier one has changed: nothing is restored.
     let dump = first.join("dump.rdb");
-    let mut bytes = std::fs::read(&dump).expect("it reads");
+    let mut bytes = fs::read(&dump).expect("it reads");
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
-    std::fs::write(&dump, bytes).expect("it writes");
+    fs::write(&dump, bytes).expect("it writes");
     let damaged = other.ctl(&["restore", "--replace", path(&second)]);
     assert_eq!(damaged.status.code(), Some(2), "{}", text(&damaged));
     assert!(text(&damaged).contains("damaged"), "{}", text(&damaged));

@@ -5,7 +5,8 @@
 //! every group's writes wait ─► each has an entry that names the moment ─► they go on
 //! ```
 //! Whoever heard of a write that came after its group's moment heard of it when all groups had theirs. A leader that was
-//! replaced meanwhile has not held its group; then it is all done again. A single group needs none of this.
+//! replaced meanwhile has not held its group; then who asked tries again, under another name. A single group needs
+//! none of this.
 
 use crate::actors::router::{Mode, Router, Target};
 use crate::ids::{GroupId, NodeId};
@@ -13,13 +14,9 @@ use crate::kv::{Command, Reply};
 use crate::limits::BUCKETS;
 use crate::net::message::{AdminResponse, Ask, Hold, Outcome, Work};
 use crate::shard::BucketRange;
-use std::time::Duration;
 
-/// How long writes wait at most, in the first try; twice as long in each further one.
-const HOLD_MILLIS: u32 = 100;
-const TRIES_MAX: u32 = 5;
-/// Buckets may be between two groups for a moment.
-const PAUSE: Duration = Duration::from_millis(200);
+/// How long writes wait if nobody lets them go on: enough for three round trips between continents.
+const HOLD_MILLIS: u32 = 1_500;
 
 /// Names the moment, for these nodes to keep.
 pub(super) async fn save(router: &Router, name: u64, nodes: &[(GroupId, NodeId)]) -> AdminResponse {
@@ -29,22 +26,13 @@ pub(super) async fn save(router: &Router, name: u64, nodes: &[(GroupId, NodeId)]
             "the cluster is at feature level {level}, at which there are no backups: `eraftctl upgrade` raises it"
         ));
     }
-    let mut why = String::new();
-    for attempt in 0..TRIES_MAX {
-        match moment(router, name, nodes, HOLD_MILLIS << attempt).await {
-            Ok(ahead) => return AdminResponse::Saving(ahead),
-            Err(trouble) => why = trouble,
-        }
-        tokio::time::sleep(PAUSE).await;
-    }
-    AdminResponse::Failed(why)
+    moment(router, name, nodes).await.map_or_else(AdminResponse::Failed, AdminResponse::Saving)
 }
 
 async fn moment(
     router: &Router,
     name: u64,
     nodes: &[(GroupId, NodeId)],
-    millis: u32,
 ) -> Result<Vec<(GroupId, i64)>, String> {
     let are_several = nodes.len() > 1;
     let hold = |millis| {
@@ -52,7 +40,9 @@ async fn moment(
         ask(router, nodes.iter().map(move |(group, _)| (*group, work.clone())))
     };
     if are_several {
-        hold(millis).await?;
+        // Nobody waits while groups are woken and their leaders found.
+        hold(0).await?;
+        hold(HOLD_MILLIS).await?;
     }
     let named = nodes.iter().map(|(group, node)| {
         let ask = Ask { command: Command::Save { name, node: *node }, session: None };

@@ -62,7 +62,8 @@ pub(crate) enum Command {
     ///
     /// Clients go on meanwhile. What one of them did after it had heard of something else is
     /// never there without that. The folder is a backup once it has a manifest.json; `restore`
-    /// reads it. --timeout is for the first answers.
+    /// reads it. After Ctrl-C or a kill the same command goes on, within five minutes; later it
+    /// begins anew. --timeout is for the first answers.
     #[command(verbatim_doc_comment)]
     Backup(Backup),
     /// Writes the keys of a backup into this cluster, of any size.
@@ -134,7 +135,7 @@ pub(crate) enum Command {
     /// Says on which nodes a group should have replicas; its leader sees to it.
     #[command(subcommand)]
     Replica(Replica),
-    /// Compares the replicas of each data group, as they are at one entry of its log.
+    /// Compares the replicas of each group, as they are at one entry of its log.
     ///
     /// Each node reads its own replica, beside its other work and with half of a processor
     /// at most; --timeout is for each group. Exit code 1: some differ, and in which buckets

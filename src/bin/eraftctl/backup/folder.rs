@@ -14,6 +14,7 @@ use std::path::{Path, PathBuf};
 
 const DUMP: &str = "dump.rdb";
 const MANIFEST: &str = "manifest.json";
+const NOTES: &str = "notes";
 /// What is not finished has this behind its name.
 const PART: &str = "part";
 /// An earlier backup needs an earlier one, and so on.
@@ -24,7 +25,7 @@ fn trouble(path: &Path) -> impl Fn(io::Error) -> Trouble {
     move |error| Trouble::new(format!("cannot use {path}: {error}"))
 }
 
-/// A folder that a backup is written into. What is not finished goes when this is dropped.
+/// A folder that a backup is written into. What is not finished goes when this is dropped; a signal leaves it.
 pub(super) struct Folder {
     dir: PathBuf,
     /// The dump file, which nobody else writes meanwhile.
@@ -49,7 +50,7 @@ impl Folder {
         let mut options = File::options();
         // A backup has all that the cluster has, and its certificates guard that.
         std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-        let dump = options.write(true).create(true).truncate(false).open(&path);
+        let dump = options.append(true).create(true).open(&path);
         let dump = dump.map_err(trouble(&path))?;
         match dump.try_lock() {
             Err(TryLockError::WouldBlock) => {
@@ -61,14 +62,26 @@ impl Folder {
             // Some network file systems have no locks.
             Ok(()) | Err(TryLockError::Error(_)) => {}
         }
-        // A process that was killed may have left some of it.
-        dump.set_len(0).map_err(trouble(&path))?;
         Ok(Self { dir: dir.into(), dump })
     }
 
-    /// The dump file that is to be written.
-    pub(super) fn file(&self) -> Result<File, Trouble> {
-        self.dump.try_clone().map_err(trouble(&self.dir))
+    /// The dump file and the notes of it, to append to.
+    pub(super) fn files(&self) -> Result<(File, File), Trouble> {
+        let notes = File::options().append(true).create(true).open(part(&self.dir, NOTES));
+        notes.and_then(|notes| Ok((self.dump.try_clone()?, notes))).map_err(trouble(&self.dir))
+    }
+
+    /// What an earlier process has noted.
+    pub(super) fn notes(&self) -> Result<Vec<u8>, Trouble> {
+        match fs::read(part(&self.dir, NOTES)) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
+            read => read.map_err(trouble(&self.dir)),
+        }
+    }
+
+    /// Reads the dump file before it gets its name.
+    pub(super) fn check(&self, manifest: &Manifest) -> Result<(), Trouble> {
+        check_one(&part(&self.dir, DUMP), manifest)
     }
 
     /// Gives the files their names; the manifest last.
@@ -102,7 +115,7 @@ impl Folder {
 impl Drop for Folder {
     fn drop(&mut self) {
         // Finished ones have another name.
-        for name in [DUMP, MANIFEST] {
+        for name in [NOTES, DUMP, MANIFEST] {
             let _ = fs::remove_file(part(&self.dir, name));
         }
     }
@@ -187,19 +200,20 @@ fn read(dir: &Path) -> Result<Manifest, Trouble> {
 
 /// Reads all dump files, and says which is not as it was written.
 pub(crate) fn check(chain: &Chain) -> Result<(), Trouble> {
-    for (dir, manifest) in &chain.0 {
-        let path = dir.join(DUMP);
-        let damaged = || Trouble::new(format!("{} is damaged: take another", path.display()));
-        let file = File::open(&path).map_err(trouble(&path))?;
-        if file.metadata().map_err(trouble(&path))?.len() != manifest.bytes {
-            return Err(damaged());
-        }
-        let mut progress = Progress::new(manifest.bytes);
-        let told = format!("checking {}", path.display());
-        let sum = checksum(file, &mut |position| progress.tell(position, &told));
-        if hex(sum.map_err(trouble(&path))?) != manifest.checksum {
-            return Err(damaged());
-        }
+    chain.0.iter().try_for_each(|(dir, manifest)| check_one(&dir.join(DUMP), manifest))
+}
+
+fn check_one(path: &Path, manifest: &Manifest) -> Result<(), Trouble> {
+    let damaged = || Trouble::new(format!("{} is damaged: take another", path.display()));
+    let file = File::open(path).map_err(trouble(path))?;
+    if file.metadata().map_err(trouble(path))?.len() != manifest.bytes {
+        return Err(damaged());
+    }
+    let mut progress = Progress::new(manifest.bytes);
+    let told = format!("checking {}", path.display());
+    let sum = checksum(file, &mut |position| progress.tell(position, &told));
+    if hex(sum.map_err(trouble(path))?) != manifest.checksum {
+        return Err(damaged());
     }
     Ok(())
 }

@@ -1,21 +1,27 @@
 //! The dump file while it is written, no faster than it may be.
 
+use super::notes::{Note, Notes};
 use crate::answer::Trouble;
 use crate::progress::Progress;
+use eraft::ids::GroupId;
 use eraft::rdb::DumpOutput;
 use eraft::report::table::bytes;
 use std::fs::File;
-use std::io;
+use std::io::{self, Write};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 /// See the module's first lines. Pieces are written on the only thread: they are small, and nothing else is to be done.
 pub(super) struct Output {
-    file: DumpOutput<File>,
-    progress: Progress,
+    dump: DumpOutput<File>,
+    noted: File,
+    pub(super) notes: Notes,
+    /// From the first piece on.
+    progress: Option<Progress>,
     /// Bytes per second.
     rate: Option<u64>,
-    begun: Instant,
+    /// When this process began, and how long the file was then.
+    begun: (Instant, u64),
 }
 
 fn trouble(error: io::Error) -> Trouble {
@@ -23,27 +29,53 @@ fn trouble(error: io::Error) -> Trouble {
 }
 
 impl Output {
-    /// About so many bytes will come.
-    pub(super) fn new(file: File, length: u64, rate: Option<u64>) -> Result<Self, Trouble> {
-        let file = DumpOutput::new(file).map_err(trouble)?;
-        Ok(Self { file, progress: Progress::new(length), rate, begun: Instant::now() })
+    /// Goes on behind what is noted. Both files are open to append.
+    pub(super) fn new(
+        (dump, noted): (File, File),
+        notes: Notes,
+        rate: Option<u64>,
+    ) -> Result<Self, Trouble> {
+        let length = notes.written.map_or(0, |(length, _)| length);
+        noted.set_len(notes.bytes).and_then(|()| dump.set_len(length)).map_err(trouble)?;
+        let dump = match notes.written {
+            Some(written) => DumpOutput::behind(dump, written),
+            None => DumpOutput::new(dump).map_err(trouble)?,
+        };
+        Ok(Self { dump, noted, notes, progress: None, rate, begun: (Instant::now(), length) })
     }
 
-    pub(super) async fn add(&mut self, keys: &[u8]) -> Result<(), Trouble> {
-        self.file.add(keys).map_err(trouble)?;
-        let done = self.file.bytes();
-        self.progress.tell(done, bytes(done));
+    pub(super) fn note(&mut self, note: Note) -> Result<(), Trouble> {
+        let line = note.line();
+        self.notes.take(note, line.len());
+        self.noted.write_all(&line).map_err(trouble)
+    }
+
+    pub(super) async fn add(
+        &mut self,
+        group: GroupId,
+        keys: &[u8],
+        goes_on: bool,
+    ) -> Result<(), Trouble> {
+        self.dump.add(keys).map_err(trouble)?;
+        let written = self.dump.written();
+        self.note(Note::Piece { group, written, goes_on })?;
+        let ((begun, before), (length, _)) = (self.begun, written);
+        let progress = self.progress.get_or_insert_with(|| {
+            let all: u64 = self.notes.moment.replicas.iter().map(|replica| replica.bytes).sum();
+            Progress::new(all.saturating_sub(before))
+        });
+        progress.tell(length - before, bytes(length));
         if let Some(rate) = self.rate {
-            sleep_until(self.begun + Duration::from_secs_f64(done as f64 / rate.max(1) as f64))
-                .await;
+            let seconds = (length - before) as f64 / rate.max(1) as f64;
+            sleep_until(begun + Duration::from_secs_f64(seconds)).await;
         }
         Ok(())
     }
 
-    /// Its length, once it is on disk, and its checksum.
-    pub(super) fn finish(self) -> Result<(u64, u64), Trouble> {
-        let (file, checksum) = self.file.finish().map_err(trouble)?;
+    /// What it has, its length and its checksum, once it is on disk.
+    pub(super) fn finish(self) -> Result<(Notes, u64, u64), Trouble> {
+        let (file, checksum) = self.dump.finish().map_err(trouble)?;
         file.sync_all().map_err(trouble)?;
-        Ok((file.metadata().map_err(trouble)?.len(), checksum))
+        Ok((self.notes, file.metadata().map_err(trouble)?.len(), checksum))
     }
 }
