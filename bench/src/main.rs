@@ -8,6 +8,7 @@ mod baseline;
 mod catchup;
 mod compare;
 mod disk;
+mod dumps;
 mod eraft;
 mod failover;
 mod follower;
@@ -62,6 +63,12 @@ enum Command {
     Compare(compare::Options),
     /// The slowest writes at a steady rate, compactions included
     Tails(tails::Options),
+    /// What writers notice of a backup, and whether Redis loads it whole
+    Backup(dumps::backup::Options),
+    /// A restore beside as many SETs
+    Restore(dumps::restore::Options),
+    /// Moving in from a Redis that is being written: the application's pause
+    Import(dumps::import::Options),
     /// kill -9 of the leader, again and again: time to the first successful write
     Failover(failover::Options),
     /// Throughput with one follower dead, beside the throughput with all alive
@@ -107,6 +114,9 @@ async fn run(cli: Cli) -> anyhow::Result<bool> {
     match cli.command {
         Command::Compare(options) => compare::run(&cli.place, &options).await,
         Command::Tails(options) => tails::run(&cli.place, &options).await,
+        Command::Backup(options) => dumps::backup::run(&cli.place, &options).await,
+        Command::Restore(options) => dumps::restore::run(&cli.place, &options).await,
+        Command::Import(options) => dumps::import::run(&cli.place, &options).await,
         Command::Failover(options) => failover::run(&cli.place, &options).await,
         Command::FollowerDown(options) => follower::run(&cli.place, &options).await,
         Command::Memory(options) => memory::run(&cli.place, &options).await,
