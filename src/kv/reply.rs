@@ -51,6 +51,8 @@ pub enum Reply {
     Published(Vec<News>, Box<Reply>),
     /// Pairs; in RESP2 a list of lists of two.
     Lists(Vec<(Reply, Reply)>),
+    /// The digits of a number of any size; in RESP2 a bulk string. From feature level 8 on.
+    BigNumber(String),
 }
 
 /// Where a bucket is that the asked group does not serve.
@@ -294,7 +296,7 @@ impl Reply {
     pub fn bytes(&self) -> usize {
         const FIXED: usize = 16;
         match self {
-            Self::Status(text) | Self::Verbatim(text) => FIXED + text.len(),
+            Self::Status(text) | Self::Verbatim(text) | Self::BigNumber(text) => FIXED + text.len(),
             Self::Bulk(bytes) => FIXED + bytes.len(),
             Self::Array(items) | Self::Set(items) => {
                 FIXED + items.iter().map(Self::bytes).sum::<usize>()

@@ -64,37 +64,39 @@ impl Script {
         compile(text).map(Self)
     }
 
-    /// Runs it, and shows `finish` what it returned or what ended it.
+    /// Runs it in a new machine, and shows `finish` what it returned or what ended it: that falls apart with the
+    /// machine.
     pub fn run<T>(
         &self,
         host: &mut dyn Host,
         run: &Run<'_>,
         finish: impl FnOnce(Result<&Value, Trouble>) -> T,
     ) -> T {
-        within(host, run, finish, |vm| {
-            for (name, words) in run.lists {
-                vm.globals().set_name(name, list(vm.meter(), words)?)?;
-            }
-            self.results(vm)
-        })
+        let work = if host.runs_library() { Self::as_library } else { Self::as_script };
+        let meter = Meter::new(run.limits, run.seed);
+        let mut vm = match vm::Vm::new(host, meter, run.name, run.seed) {
+            Ok(vm) => vm,
+            Err(trouble) => return finish(Err(trouble)),
+        };
+        match work(self, &mut vm, run) {
+            Ok(results) => finish(Ok(results.first().unwrap_or(&Value::Nil))),
+            Err(trouble) => finish(Err(trouble)),
+        }
     }
 
-    /// The same for a library: runs it, and then [the function that the host names](Host::callee),
-    /// whose arguments are the lists.
-    pub fn call<T>(
-        &self,
-        host: &mut dyn Host,
-        run: &Run<'_>,
-        finish: impl FnOnce(Result<&Value, Trouble>) -> T,
-    ) -> T {
-        within(host, run, finish, |vm| {
-            self.results(vm)?;
-            let callee =
-                vm.callee().ok_or("the library has not registered the function this time")?;
-            let lists = run.lists.iter().map(|(_, words)| list(vm.meter(), words));
-            let lists = lists.collect::<Result<_, _>>()?;
-            vm.call(&callee, lists)
-        })
+    fn as_script(&self, vm: &mut vm::Vm<'_>, run: &Run<'_>) -> Result<Vec<Value>, Trouble> {
+        for (name, words) in run.lists {
+            vm.globals().set_name(name, list(vm.meter(), words)?)?;
+        }
+        self.results(vm)
+    }
+
+    fn as_library(&self, vm: &mut vm::Vm<'_>, run: &Run<'_>) -> Result<Vec<Value>, Trouble> {
+        self.results(vm)?;
+        let callee = vm.callee().ok_or("the library has not registered the function this time")?;
+        let lists = run.lists.iter().map(|(_, words)| list(vm.meter(), words));
+        let lists = lists.collect::<Result<_, _>>()?;
+        vm.call(&callee, lists)
     }
 
     fn results(&self, vm: &mut vm::Vm<'_>) -> Result<Vec<Value>, Trouble> {
@@ -103,24 +105,6 @@ impl Script {
         let code = Code::load(&meter, &self.0)?;
         let function = Function::made(&meter, Body::Lua(code, Vec::new()))?;
         vm.call(&function, Vec::new())
-    }
-}
-
-/// Does some work in a new machine, with which its results fall apart.
-fn within<T>(
-    host: &mut dyn Host,
-    run: &Run<'_>,
-    finish: impl FnOnce(Result<&Value, Trouble>) -> T,
-    work: impl FnOnce(&mut vm::Vm<'_>) -> Result<Vec<Value>, Trouble>,
-) -> T {
-    let meter = Meter::new(run.limits, run.seed);
-    let mut vm = match vm::Vm::new(host, meter, run.name, run.seed) {
-        Ok(vm) => vm,
-        Err(trouble) => return finish(Err(trouble)),
-    };
-    match work(&mut vm) {
-        Ok(results) => finish(Ok(results.first().unwrap_or(&Value::Nil))),
-        Err(trouble) => finish(Err(trouble)),
     }
 }
 

@@ -39,7 +39,12 @@ pub trait Host {
     /// A variable that is neither the script's nor Lua's.
     fn global(&mut self, name: &[u8]) -> Option<Value>;
 
-    /// The function that is to be called now that the script has run: see [`super::Script::call`].
+    /// Whether a function is to be called when the script has run, with the lists as its arguments.
+    fn runs_library(&self) -> bool {
+        false
+    }
+
+    /// That function.
     fn callee(&mut self) -> Option<Value> {
         None
     }

@@ -15,6 +15,8 @@ pub(super) const ROW_BYTES_MAX: usize = 128 * 1024 * 1024;
 /// Bytes of replies to one unit of reads, and to one entry; what would go beyond is refused. One largest
 /// value and some small ones fit, and all of it fits one frame between nodes.
 pub(super) const REPLY_BYTES_MAX: usize = 65 * 1024 * 1024;
+/// Reads within entries of earlier feature levels go by this one.
+const READ_LEVEL_MIN: u32 = 7;
 
 const _: () = {
     assert!(limits::VALUE_BYTES_MAX < REPLY_BYTES_MAX);
@@ -48,9 +50,14 @@ impl Budget {
         self.level
     }
 
-    /// One with room for replies of so many bytes.
-    pub(super) fn for_replies(bytes: usize) -> Self {
-        Self { replies: REPLY_BYTES_MAX.saturating_sub(bytes), ..Self::default() }
+    /// That of one read. Within an entry its reply may be kept for a retry, so all replicas give the same.
+    pub(super) fn for_read(&self) -> Self {
+        Self::of_level(self.level.max(READ_LEVEL_MIN))
+    }
+
+    /// The same with room for replies of so many bytes.
+    pub(super) fn for_replies(&self, bytes: usize) -> Self {
+        Self { replies: REPLY_BYTES_MAX.saturating_sub(bytes), ..self.for_read() }
     }
 
     /// A row was written.

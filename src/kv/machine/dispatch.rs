@@ -1,6 +1,5 @@
 //! From a command to the function that carries it out. Every command is named once here.
 
-use super::budget::Budget;
 use super::desk::DESK_BYTES_MAX;
 use super::fault::{Answer, Fault};
 use super::state::{Machine, Moment};
@@ -184,10 +183,10 @@ impl Machine {
             Command::CountKeys { bucket } => self.count_keys(*bucket),
             Command::KeysInBucket { bucket, count } => self.keys_in_bucket(rows, *bucket, *count),
             Command::Words(words) if !words.is_write() => {
-                self.read_words(rows, words, now, &Budget::default())
+                self.read_words(rows, words, now, &self.budget.for_read())
             }
             Command::Within { words, bytes } if !words.is_write() => {
-                self.read_words(rows, words, now, &Budget::for_replies(*bytes as usize))
+                self.read_words(rows, words, now, &self.budget.for_replies(*bytes as usize))
             }
             Command::Eval(_) | Command::Call { .. } if !command.is_write() => {
                 self.eval_read_only(rows, command, None, now)

@@ -12,7 +12,7 @@ use crate::kv::eval::Eval;
 use crate::kv::reply::Reply;
 use crate::kv::script::{self, Keeper};
 use crate::rows::Rows;
-use crate::shard::{LEVEL_NEWEST, bucket_of};
+use crate::shard::bucket_of;
 use crate::time::UnixMillis;
 
 /// A script that writes, as part of an entry.
@@ -84,7 +84,7 @@ impl<R: Rows> Keeper for Reading<'_, R> {
     }
 
     fn level(&self) -> u32 {
-        LEVEL_NEWEST
+        self.machine.budget.for_read().level()
     }
 }
 

@@ -7,7 +7,7 @@ use super::state::Machine;
 use crate::kv::eval::{NO_WRITES, Prepared};
 use crate::kv::functions::{FunctionCommand, LIBRARIES_BYTES_MAX, Libraries, Policy, no_library};
 use crate::kv::reply::{Reply, ReplyError};
-use crate::kv::script::library::{compile, load};
+use crate::kv::script::library::{RESTORE_STEPS_MAX, compile, load};
 use crate::lua::Script;
 use crate::rows::Rows;
 use crate::{codec, rdb};
@@ -17,6 +17,8 @@ use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 
 const NAME: &[u8] = b"functions";
+/// From this feature level on the steps of all libraries of a dump count together.
+const ALL_STEPS_LEVEL: u32 = 8;
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
@@ -81,10 +83,12 @@ impl Machine {
                 if !make_room(&mut next, &name, text, *policy) {
                     return Err(taken(format_args!("'{}'", name.escape_ascii())).into());
                 }
-                next.add(name.clone(), load(text, &script)?)?;
+                next.add(name.clone(), load(text, &script)?.0)?;
                 reply = Reply::Bulk(name);
             }
-            FunctionCommand::Restore(payload, policy) => restore(&mut next, payload, *policy)?,
+            FunctionCommand::Restore(payload, policy) => {
+                restore(&mut next, payload, *policy, self.budget.level())?
+            }
             FunctionCommand::Delete(name) => {
                 drop(next.by_name.remove(name).ok_or_else(no_library)?)
             }
@@ -134,20 +138,32 @@ fn make_room(libraries: &mut Libraries, name: &Bytes, text: &Bytes, policy: Poli
     })
 }
 
-fn restore(libraries: &mut Libraries, payload: &Bytes, policy: Policy) -> Result<(), ReplyError> {
+fn restore(
+    libraries: &mut Libraries,
+    payload: &Bytes,
+    policy: Policy,
+    level: u32,
+) -> Result<(), ReplyError> {
     let texts = rdb::libraries(payload, LIBRARIES_BYTES_MAX)
         .map_err(|error| ReplyError::err(error.to_string()))?;
     if policy == Policy::Flush {
         libraries.by_name.clear();
     }
     // All old ones go first: a function may have moved from one library to another.
-    let mut new = Libraries::default();
+    let (mut new, mut all_steps) = (Libraries::default(), 0);
     for text in texts {
         let (name, script) = compile(&text)?;
         if new.by_name.contains_key(&name) || !make_room(libraries, &name, &text, policy) {
             return Err(taken(name.escape_ascii()));
         }
-        new.add(name, load(&text, &script)?)?;
+        let (library, steps) = load(&text, &script)?;
+        all_steps += steps;
+        if level >= ALL_STEPS_LEVEL && all_steps > RESTORE_STEPS_MAX {
+            return Err(ReplyError::err(
+                "the libraries take too long together: load them one by one",
+            ));
+        }
+        new.add(name, library)?;
     }
     new.by_name.into_iter().try_for_each(|(name, library)| libraries.add(name, library))
 }

@@ -257,7 +257,6 @@ impl Machine {
             return Err(ApplyError::OutOfOrder { index, applied });
         }
         let mut replies = Vec::new();
-        self.budget = Budget::default();
         if !payload.is_empty() {
             let reader = EntryReader::new(payload)?;
             self.meta.time = self.meta.time.max(reader.time());
@@ -281,6 +280,7 @@ impl Machine {
         }
         self.clear_desk(rows);
         self.meta.applied = index;
+        self.budget = Budget::default();
         Ok(replies)
     }
 

@@ -7,6 +7,7 @@ mod databases;
 mod expiry;
 mod fields;
 mod keyspace;
+mod levels;
 mod model;
 mod move_chaos;
 mod move_drive;
@@ -24,6 +25,7 @@ use crate::chance::Chance;
 use crate::ids::{Bucket, GroupId};
 use crate::kv::keys::Head;
 use crate::kv::migration::{MoveRecord, MoveReply};
+use crate::kv::parse::{Parsed, parse, resolve};
 use crate::kv::{Command, EntryBuilder, Genesis, Machine, Reply, SessionLimits, SessionRef, Words};
 use crate::limits::BUCKETS;
 use crate::rows::{RowGeneration, Rows, generation_prefix, home, prefix_end};
@@ -129,6 +131,12 @@ impl Replica {
 
     fn run(&mut self, command: Command) -> Reply {
         self.run_under(command, None)
+    }
+
+    fn run_at(&mut self, level: u32, command: &Command) -> Reply {
+        let mut entry = EntryBuilder::new(UnixMillis(self.time)).of_level(level);
+        entry.push(command, None);
+        self.apply(&entry.finish()).pop().unwrap()
     }
 
     fn run_under(&mut self, command: Command, session: Option<SessionRef>) -> Reply {
@@ -238,6 +246,15 @@ fn b(text: &str) -> Bytes {
 /// A command on collections, in words apart by blanks.
 fn words(line: &str) -> Command {
     Command::Words(Words::new(line.split(' ').map(b).collect()).unwrap())
+}
+
+/// A command as the port understands it.
+fn parsed(line: &[&str]) -> Command {
+    let line: Vec<_> = line.iter().map(|word| b(word)).collect();
+    match parse(resolve(&line).unwrap(), &line) {
+        Ok(Parsed::Data(command)) => command,
+        other => panic!("{other:?}"),
+    }
 }
 
 fn bulk(text: &str) -> Reply {

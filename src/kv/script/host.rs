@@ -11,7 +11,7 @@ use crate::kv::command::Command;
 use crate::kv::eval::{Digest, Eval, Prepared};
 use crate::kv::parse::{self, ConnectionCommand, Parsed, ServerCommand, across, chosen};
 use crate::kv::reply::{Reply, ReplyError};
-use crate::kv::spec::{Found, Spec, flag, lookup, lookup_subcommand};
+use crate::kv::spec::{Found, Name, Spec, flag, lacks_subcommand, lookup, lookup_subcommand};
 use crate::kv::{News, REDIS_VERSION, number};
 use crate::lua::{Constant, Host, Library, Meter, Native, Text, Trouble, Value};
 use bytes::Bytes;
@@ -20,8 +20,17 @@ use std::rc::Rc;
 
 /// Commands up to this level are known to every script: its entries look like those of the level before it.
 const LEVEL_ALWAYS_KNOWN: u32 = 6;
+/// From this feature level on scripts are refused what Redis 7.2 refuses them, which WAIT is not.
+const REFUSALS_LEVEL: u32 = 8;
 
+/// What scripts and functions both find, with those of one of them in their places: `pairs` shows the order.
 macro_rules! functions {
+    ([$($middle:literal),*], [$($last:literal),*]) => {
+        functions!(
+            "call", "pcall", "error_reply", "status_reply", "sha1hex", "log", "setresp", "acl_check_cmd",
+            $($middle,)* "set_repl" $(, $last)*
+        )
+    };
     ($($name:literal),*) => {
         &[$(Native {
             name: $name,
@@ -32,20 +41,7 @@ macro_rules! functions {
 
 static REDIS: Library = Library {
     name: "redis",
-    functions: functions![
-        "call",
-        "pcall",
-        "error_reply",
-        "status_reply",
-        "sha1hex",
-        "log",
-        "setresp",
-        "acl_check_cmd",
-        "breakpoint",
-        "debug",
-        "replicate_commands",
-        "set_repl"
-    ],
+    functions: functions!(["breakpoint", "debug", "replicate_commands"], []),
     constants: &[
         ("LOG_DEBUG", Constant::Number(0.0)),
         ("LOG_VERBOSE", Constant::Number(1.0)),
@@ -62,21 +58,8 @@ static REDIS: Library = Library {
 };
 
 /// The same for libraries of functions.
-pub(super) static REDIS_OF_FUNCTIONS: Library = Library {
-    functions: functions![
-        "call",
-        "pcall",
-        "error_reply",
-        "status_reply",
-        "sha1hex",
-        "log",
-        "setresp",
-        "acl_check_cmd",
-        "set_repl",
-        "register_function"
-    ],
-    ..REDIS
-};
+pub(super) static REDIS_OF_FUNCTIONS: Library =
+    Library { functions: functions!([], ["register_function"]), ..REDIS };
 
 /// Eight bits for each part of [`REDIS_VERSION`].
 const REDIS_VERSION_NUMBER: f64 = {
@@ -167,8 +150,12 @@ impl<'a> Redis<'a> {
         if subcommand.is_some_and(|subcommand| !self.knows(subcommand)) {
             return Err(parse::unknown_subcommand(spec, &words[1]));
         }
+        let is_as_redis = self.keeper.level() >= REFUSALS_LEVEL;
+        if is_as_redis && words.get(1).is_some_and(|word| lacks_subcommand(spec, word)) {
+            return Err(not_allowed());
+        }
         let found = parse::resolve(words)?;
-        if found.spec().is(flag::NOSCRIPT) {
+        if found.spec().is(flag::NOSCRIPT) && !(is_as_redis && spec.id == Name::Wait) {
             return Err(not_allowed());
         }
         if let Some(rights) = self.rights {
@@ -311,6 +298,10 @@ impl Host for Redis<'_> {
     fn global(&mut self, name: &[u8]) -> Option<Value> {
         let redis = if self.function.is_some() { &REDIS_OF_FUNCTIONS } else { &REDIS };
         (name == redis.name.as_bytes()).then_some(Value::Library(redis))
+    }
+
+    fn runs_library(&self) -> bool {
+        self.function.is_some()
     }
 
     fn callee(&mut self) -> Option<Value> {

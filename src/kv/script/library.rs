@@ -13,6 +13,8 @@ use std::rc::Rc;
 /// What a library may take to register its functions, which it does again before each call. Part of
 /// the replicated state machine.
 const LOAD_LIMITS: Limits = Limits { steps: LIMITS.steps / 20, ..LIMITS };
+/// The same for all libraries of one dump.
+pub(in crate::kv) const RESTORE_STEPS_MAX: u64 = LIMITS.steps;
 
 /// The name of a library, and its instructions.
 pub(in crate::kv) fn compile(text: &[u8]) -> Result<(Bytes, Script), ReplyError> {
@@ -50,25 +52,35 @@ fn name_of(line: &str) -> Result<Bytes, String> {
     Ok(Bytes::copy_from_slice(name))
 }
 
-/// Runs a library to learn its functions.
-pub(in crate::kv) fn load(text: &Bytes, script: &Script) -> Result<Library, ReplyError> {
-    let mut registry = Registry::default();
+/// Runs a library to learn its functions, and the steps that this takes.
+pub(in crate::kv) fn load(text: &Bytes, script: &Script) -> Result<(Library, u64), ReplyError> {
+    let mut loading = Loading::default();
     let run = Run { name: FUNCTION_SOURCE, lists: &[], seed: 0, limits: LOAD_LIMITS };
-    let trouble = script.run(&mut registry, &run, |result| match result.err()? {
+    let trouble = script.run(&mut loading, &run, |result| match result.err()? {
         Trouble::Excess(excess) => Some(format!("ERR FUNCTION LOAD timeout: {excess}")),
         trouble => Some(told(trouble).0),
     });
     if let Some(trouble) = trouble {
         return Err(ReplyError::err(format!("Error registering functions: {trouble}")));
     }
+    let Loading { registry, meter } = loading;
     if registry.functions.is_empty() {
         return Err(ReplyError::err("No functions registered"));
     }
     let functions = registry.functions.into_iter().map(|(name, (function, _))| (name, function));
-    Ok(Library { text: text.clone(), functions: functions.collect() })
+    let steps = meter.map_or(0, |meter| meter.steps_taken());
+    Ok((Library { text: text.clone(), functions: functions.collect() }, steps))
 }
 
-impl Host for Registry {
+/// All that a library finds while it is loaded.
+#[derive(Default)]
+struct Loading {
+    registry: Registry,
+    /// Known once it has registered a function.
+    meter: Option<Rc<Meter>>,
+}
+
+impl Host for Loading {
     fn global(&mut self, name: &[u8]) -> Option<Value> {
         (name == b"redis").then_some(Value::Library(&REDIS_OF_FUNCTIONS))
     }
@@ -79,6 +91,7 @@ impl Host for Registry {
         name: &str,
         arguments: Vec<Value>,
     ) -> Result<Vec<Value>, Trouble> {
-        self.answer(meter, name, &arguments)
+        self.meter = Some(meter.clone());
+        self.registry.answer(meter, name, &arguments)
     }
 }

@@ -12,13 +12,17 @@ use super::command::Command;
 use super::eval::{Eval, Prepared};
 use super::reply::{Reply, ReplyError};
 use crate::database;
-use crate::lua::{Limits, Run, Script, Trouble, Value};
+use crate::lua::{Limits, Run, Trouble, Value};
 use crate::time::UnixMillis;
 use host::Redis;
+use values::Shown;
 
 /// What a script may take. These numbers are part of the replicated state machine. So many steps take a
 /// fifth of a second, for which all groups of a node wait.
 const LIMITS: Limits = Limits { steps: 20_000_000, bytes: 64 * 1024 * 1024 };
+
+/// The first feature level with [`Reply::BigNumber`].
+const BIG_NUMBERS_LEVEL: u32 = 8;
 
 /// What errors call the text of a script, and that of a library.
 const SCRIPT_SOURCE: &str = "user_script";
@@ -49,6 +53,8 @@ pub(in crate::kv) fn run(
     keeper: &mut dyn Keeper,
 ) -> Answer {
     let room = keeper.room();
+    // Only an entry tells what the node that asked can read.
+    let has_big_numbers = !eval.is_read_only && keeper.level() >= BIG_NUMBERS_LEVEL;
     let mut redis = Redis::new(keeper, prepared, eval, rights);
     let is_function = prepared.function.is_some();
     let keys: Vec<_> = eval.keys.iter().map(database::shown).collect();
@@ -59,16 +65,13 @@ pub(in crate::kv) fn run(
         limits: LIMITS,
     };
     let speaks_resp3 = redis.speaks_resp3.clone();
-    let start = if is_function { Script::call } else { Script::run };
-    let answer =
-        start(&prepared.script, &mut redis, &run, |result: Result<&Value, Trouble>| match result {
-            Ok(value) => values::reply(value, speaks_resp3.get(), room),
-            Err(trouble) => {
-                let function =
-                    prepared.function.as_ref().map(|name| name.escape_ascii().to_string());
-                Err(ended(&function.unwrap_or_else(|| eval.name.to_string()), run.name, trouble))
-            }
-        });
+    let answer = prepared.script.run(&mut redis, &run, |result| match result {
+        Ok(value) => Shown { is_resp3: speaks_resp3.get(), has_big_numbers, room }.of(value),
+        Err(trouble) => {
+            let function = prepared.function.as_ref().map(|name| name.escape_ascii().to_string());
+            Err(ended(&function.unwrap_or_else(|| eval.name.to_string()), run.name, trouble))
+        }
+    });
     if let Some(row) = redis.damage {
         return Err(Fault::Damaged(row));
     }

@@ -88,17 +88,12 @@ impl Maker<'_> {
             Reply::Double(number) => self.text(number::score(*number)),
             Reply::Bool(yes) if self.is_resp3 => Ok(Value::Bool(*yes)),
             Reply::Bool(yes) => Ok(Value::Number(f64::from(u8::from(*yes)))),
-            Reply::Verbatim(text) => self.text(text.clone()),
+            Reply::Verbatim(text) | Reply::BigNumber(text) => self.text(text.clone()),
             Reply::Error(error) => self.error(error),
             Reply::Redirect(redirect) => self.error(&redirect.to_error()),
             Reply::Published(_, reply) => self.value(reply),
         }
     }
-}
-
-/// What a client gets of the value that a script returned, if it fits into so many bytes.
-pub(super) fn reply(value: &Value, is_resp3: bool, room: usize) -> Result<Reply, ReplyError> {
-    Shown { is_resp3, room }.reply(value, 0)
 }
 
 /// Without what lies behind the point. What does not fit is the least number, as on the machines that Redis
@@ -110,12 +105,20 @@ fn whole(number: f64) -> i64 {
     if (-END..END).contains(&number) { number as i64 } else { i64::MIN }
 }
 
-struct Shown {
-    is_resp3: bool,
-    room: usize,
+/// What a client gets of the value that a script returned.
+pub(super) struct Shown {
+    pub(super) is_resp3: bool,
+    /// All nodes know [`Reply::BigNumber`].
+    pub(super) has_big_numbers: bool,
+    /// Bytes that it may have.
+    pub(super) room: usize,
 }
 
 impl Shown {
+    pub(super) fn of(mut self, value: &Value) -> Result<Reply, ReplyError> {
+        self.reply(value, 0)
+    }
+
     fn take(&mut self, bytes: usize) -> Result<(), ReplyError> {
         let left = self.room.checked_sub(bytes + PART_BYTES);
         self.room = left.ok_or_else(ReplyError::reply_too_large)?;
@@ -161,6 +164,9 @@ impl Shown {
         }
         if let Value::Text(text) = field("big_number") {
             self.take(text.bytes().len())?;
+            if self.has_big_numbers {
+                return Ok(Reply::BigNumber(line(&text).replace(['\r', '\n'], " ")));
+            }
             return Ok(Reply::Bulk(text.bytes().clone()));
         }
         if let Value::Table(verbatim) = field("verbatim_string")

@@ -16,4 +16,5 @@ mod table;
 pub use facts::{KeySpec, Name, Spec, category, flag};
 pub use introspection::{Found, help, key_flags};
 pub use missing::MISSING;
+pub(super) use missing::lacks_subcommand;
 pub use table::{COMMANDS, lookup, lookup_subcommand};

@@ -107,6 +107,7 @@ fn dump(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let (mut value, kind, room) = (value.clone(), kind_of(value), ground.room());
     let mut pass = |bytes: &mut Vec<u8>| bytes.len() <= room;
     let mut out = Out::new(&mut pass);
+    out.ahead = ground.time().0.wrapping_sub(ground.by_clocks(ground.time())).cast_signed();
     out.writer.bytes.push(rdb::byte_of(kind));
     write(&mut value, ground, &mut out)?;
     if !out.goes_on() {
@@ -167,15 +168,28 @@ impl From<RdbError> for Fault {
     }
 }
 
-/// Moves the point in time at which the key of a RESTORE is to expire, if the words name one.
+/// Moves the points in time at which the key of a RESTORE and its fields are to expire, if the words name any.
 pub(in crate::kv) fn postpone_restored(words: &mut [Bytes], millis: i64) {
-    let [_, _, life, _, options @ ..] = words else { return };
+    let [_, _, life, payload, options @ ..] = words else { return };
+    if let Some(later) = with_later_fields(payload, millis) {
+        *payload = later;
+    }
     if let (Ok(Options { is_instant: true, .. }), Ok(at @ 1..)) =
         (Options::parse(options), integer(life))
     {
         // 0 would be for ever.
         *life = at.saturating_add(millis).max(1).to_string().into();
     }
+}
+
+/// For a hash as DUMP writes it here: all deadlines count from the first.
+fn with_later_fields(payload: &Bytes, millis: i64) -> Option<Bytes> {
+    let kind = rdb::Kind::ExpiringHash;
+    let byte = payload.first().filter(|byte| **byte == rdb::byte_of(kind))?;
+    let (_, value) = rdb::opened(payload).ok()?;
+    let (first, rest) = value.split_first_chunk()?;
+    let first = u64::from_le_bytes(*first).saturating_add_signed(millis).to_le_bytes();
+    Some(rdb::sealed([&[*byte][..], &first, rest].concat(), rdb::version_of(kind)).into())
 }
 
 fn restore(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {

@@ -3,6 +3,7 @@
 use super::arguments::{
     HASH_BYTES, Sample, Scan, arity, count, hashed, integer, is, paired, syntax,
 };
+use crate::chance::Chance;
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::decimal;
 use crate::kv::events::Class;
@@ -14,6 +15,10 @@ use crate::kv::tree::Element;
 use bytes::Bytes;
 use flag::{DENYOOM, FAST, READONLY, WRITE};
 use std::cell::Cell;
+use std::collections::BTreeSet;
+
+/// From this feature level on HRANDFIELD draws again when it meets a field that is hidden.
+const REDRAW_LEVEL: u32 = 8;
 
 const READ: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RO", "access"])];
 const LENGTH: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RO"])];
@@ -172,25 +177,73 @@ fn hrandfield(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         if hash.len()? == 0 {
             return Ok(none);
         }
-        // Fields are drawn by their places, so those that are hidden must not have one.
-        let mut copy = hash.has_expired().then(|| hash.held.clone());
-        if let Some(copy) = &mut copy {
-            fields_of(copy, ground).purge(u64::MAX)?;
-        }
-        let elements = copy.as_ref().unwrap_or(hash.held).reader(ground);
         if with_values {
             let both =
                 |element: &Element<'_>| Reply::Pairs(vec![(field_of(element), value_of(element))]);
-            let found = sample.draw(ground, elements, random, &both)?;
+            let found = draw(&sample, hash, ground, random, &both)?;
             let pairs = found.into_iter().flat_map(|pair| match pair {
                 Reply::Pairs(pair) => pair,
                 _ => Vec::new(),
             });
             return Ok(Reply::Pairs(pairs.collect()));
         }
-        let mut found = sample.draw(ground, elements, random, &field_of)?;
+        let mut found = draw(&sample, hash, ground, random, &field_of)?;
         Ok(if words.len() > 2 { Reply::Array(found) } else { found.pop().unwrap_or(Reply::Nil) })
     })
+}
+
+/// Fields by chance, of those that are not hidden.
+fn draw(
+    sample: &Sample,
+    hash: &Fields<'_>,
+    ground: &dyn Ground,
+    random: u64,
+    show: &dyn Fn(&Element<'_>) -> Reply,
+) -> Result<Vec<Reply>, Fault> {
+    if !hash.has_expired() {
+        return sample.draw(ground, hash.held.reader(ground), random, show);
+    }
+    if ground.level() >= REDRAW_LEVEL
+        && let Some(found) = redraw(sample, hash, ground, random, show)?
+    {
+        return Ok(found);
+    }
+    // Fields are drawn by their places, so those that are hidden must not have one.
+    let mut copy = hash.held.clone();
+    fields_of(&mut copy, ground).purge(u64::MAX)?;
+    sample.draw(ground, copy.reader(ground), random, show)
+}
+
+/// The same by drawing among all; `None` if that takes more draws than fields are hidden.
+fn redraw(
+    sample: &Sample,
+    hash: &Fields<'_>,
+    ground: &dyn Ground,
+    random: u64,
+    show: &dyn Fn(&Element<'_>) -> Reply,
+) -> Result<Option<Vec<Reply>>, Fault> {
+    let (mut left, may_repeat) = match *sample {
+        Sample::One => (1, true),
+        Sample::Different(count) => (count, false),
+        Sample::Any(count) => (count, true),
+    };
+    let (mut chance, mut seen) = (Chance::seeded(random), BTreeSet::new());
+    let mut found = Gathered::new(ground);
+    for _ in hash.len()?..hash.held.len() {
+        if left == 0 {
+            return found.finish().map(Some);
+        }
+        let (place, mut is_hidden) = (chance.below(hash.held.len()), Ok(false));
+        hash.held.reader(ground).walk(place, false, &mut |element| {
+            is_hidden = hash.is_expired(element.key);
+            if matches!(is_hidden, Ok(false)) && (may_repeat || seen.insert(place)) {
+                left = if found.push(show(&element)) { left - 1 } else { 0 };
+            }
+            false
+        })?;
+        is_hidden?;
+    }
+    Ok(None)
 }
 
 /// Writes fields; how many are new.

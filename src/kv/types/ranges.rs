@@ -9,6 +9,9 @@ use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
 use bytes::Bytes;
 
+/// From this feature level on names are also found among members of different scores.
+const ANY_SCORES_LEVEL: u32 = 8;
+
 /// What a range goes by.
 #[derive(Clone, Copy, Debug, PartialEq)]
 enum By {
@@ -62,12 +65,13 @@ impl Bound {
             Self::End => return Ok(members.len()),
             Self::Score { at, behind } => (order(*at) + u64::from(*behind)).to_be_bytes().to_vec(),
             Self::Name { at, behind } => {
-                // All have one score; where they have not, Redis promises nothing either.
-                let mut key = Vec::with_capacity(SCORE_BYTES + at.len() + 1);
-                members.walk(0, false, &mut |first| {
-                    key.extend_from_slice(first.key.get(..SCORE_BYTES).unwrap_or_default());
-                    false
-                })?;
+                let mut key = key_at(scores, 0)?;
+                key.truncate(SCORE_BYTES);
+                if scores.ground.level() >= ANY_SCORES_LEVEL
+                    && !key_at(scores, members.len().saturating_sub(1))?.starts_with(&key)
+                {
+                    return bisect(scores, |name| name < &at[..] || *behind && name == &at[..]);
+                }
                 key.extend_from_slice(at);
                 key.extend(behind.then_some(0));
                 key
@@ -75,6 +79,30 @@ impl Bound {
         };
         Ok(members.rank(&key)?.0)
     }
+}
+
+/// Score and name of the member at a place.
+fn key_at(scores: &Scores<'_>, place: u64) -> Result<Vec<u8>, Fault> {
+    let mut key = Vec::new();
+    scores.held.reader(scores.ground).walk(place, false, &mut |member| {
+        key.extend_from_slice(member.key);
+        false
+    })?;
+    Ok(key)
+}
+
+/// How many names come before. Where they are not in the order of their scores, Redis promises nothing either.
+fn bisect(scores: &Scores<'_>, is_before: impl Fn(&[u8]) -> bool) -> Result<u64, Fault> {
+    let (mut low, mut high) = (0, scores.held.len());
+    while low < high {
+        let middle = u64::midpoint(low, high);
+        if is_before(key_at(scores, middle)?.get(SCORE_BYTES..).unwrap_or_default()) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    Ok(low)
 }
 
 /// What a range command asks for.

@@ -84,7 +84,11 @@ pub fn encode(reply: &Reply, version: RespVersion, out: &mut BytesMut) {
             out.extend_from_slice(text.as_bytes());
             out.extend_from_slice(b"\r\n");
         }
-        Reply::Verbatim(text) => bulk(text.as_bytes(), out),
+        Reply::BigNumber(digits) if resp3 => {
+            out.put_u8(b'(');
+            line(digits.as_bytes(), out);
+        }
+        Reply::Verbatim(text) | Reply::BigNumber(text) => bulk(text.as_bytes(), out),
         Reply::Error(error) => encode_error(error, out),
         Reply::Redirect(redirect) => encode_error(&redirect.to_error(), out),
         Reply::Published(_, reply) => encode(reply, version, out),

@@ -1,7 +1,7 @@
 //! Fields of hashes that expire.
 
 use super::{Dice, Replica, b, bulk, words};
-use crate::kv::{Command, Reply};
+use crate::kv::{Command, Reply, Words};
 use std::collections::BTreeMap;
 
 #[test]
@@ -81,4 +81,38 @@ fn many_fields_are_hidden_at_once_and_removed_some_at_a_time() {
     replica.tick(0);
     assert_eq!((replica.machine.stats().keys, replica.machine.next_due()), (0, None));
     replica.check_parts();
+}
+
+#[test]
+fn deadlines_of_fields_are_dumped_and_restored_by_the_clocks() {
+    let mut replica = Replica::new();
+    replica.run(words("HSET h f v"));
+    replica.run(words("HPEXPIRE h 9000 FIELDS 1 f"));
+    replica.machine.set_ahead(5_000);
+    let Reply::Bulk(dump) = replica.read(&words("DUMP h")) else { panic!("it is there") };
+    for (key, ahead, left) in [("elsewhere", 0, 4_000), ("here", 5_000, 9_000)] {
+        let mut restore = Words::new(vec![b("RESTORE"), b(key), b("0"), dump.clone()]).unwrap();
+        restore.postpone(ahead);
+        assert_eq!(replica.run_at(7, &Command::Words(restore)), Reply::Ok);
+        let told = replica.read(&words(&format!("HPTTL {key} FIELDS 1 f")));
+        assert_eq!(told, Reply::Array(vec![Reply::Integer(left)]));
+    }
+}
+
+#[test]
+fn a_field_is_drawn_without_going_through_those_that_are_hidden() {
+    let mut replica = Replica::new();
+    let value = "v".repeat(1_000);
+    for at in 0..400 {
+        replica.run(words(&format!("HSET h stays{at} {value} goes{at} {value}")));
+        replica.run(words(&format!("HPEXPIRE h 5 FIELDS 1 goes{at}")));
+    }
+    // As if the sweep had not come to them yet.
+    replica.machine.meta.time.0 += 5;
+    replica.rows.gets.set(0);
+    let drawn = format!("{:?}", replica.read(&words("HRANDFIELD h 2")));
+    assert_eq!(drawn.matches("stays").count(), 2, "{drawn}");
+    let few = replica.rows.gets.take();
+    replica.run_at(7, &words("HLEN h"));
+    assert!(few * 3 < replica.rows.gets.get(), "{few} rows, nearly as many as the sweep reads");
 }
