@@ -331,6 +331,8 @@ const FLOW_LEVEL: u32 = 5;
 const DUMPS_LEVEL: u32 = 6;
 /// The first feature level with functions, users, and all of OBJECT.
 const FUNCTIONS_LEVEL: u32 = 7;
+/// The first feature level with SWAPDB.
+const SWAP_LEVEL: u32 = 8;
 
 /// What may be asked of a key besides its value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -428,7 +430,9 @@ impl Command {
     #[must_use]
     pub fn is_known(&self, level: u32) -> bool {
         match self {
-            Self::Call { .. } | Self::Limited { .. } | Self::Script(ScriptCommand::Function(_)) => {
+            Self::Whole { what: ClusterWide::Swap(..), .. } => level >= SWAP_LEVEL,
+            Self::Limited { command, .. } => level >= FUNCTIONS_LEVEL && command.is_known(level),
+            Self::Call { .. } | Self::Script(ScriptCommand::Function(_)) => {
                 level >= FUNCTIONS_LEVEL
             }
             Self::Eval(_)
@@ -555,7 +559,10 @@ impl Command {
             Self::Script(ScriptCommand::Function(command)) => command.is_write(),
             Self::Script(command) => !matches!(command, ScriptCommand::Exists(_)),
             Self::Whole { what, .. } => {
-                matches!(what, ClusterWide::FlushAll | ClusterWide::FlushDatabase)
+                matches!(
+                    what,
+                    ClusterWide::FlushAll | ClusterWide::FlushDatabase | ClusterWide::Swap(..)
+                )
             }
             Self::Move { .. }
             | Self::FlushDatabase { .. }

@@ -30,4 +30,6 @@ pub enum ClusterWide {
     FlushDatabase,
     /// RANDOMKEY.
     RandomKey,
+    /// SWAPDB, which always needs one group to have all keys. From feature level 8 on.
+    Swap(u8, u8),
 }

@@ -21,7 +21,7 @@ const VALUES: [(&str, &str); 6] = [
 /// What follows a command's name: `K` is another's key, `A` one of the user's.
 #[rustfmt::skip]
 const SHAPES: &[&str] = &[
-    "", "*", "0", "0 COUNT 1000", "everything", "K", "K 1", "K 0 -1", "K - +", "K 1 1 1", "K 1 1 1 1", "K 1 1 1 1 1 1",
+    "", "*", "0", "0 1", "0 COUNT 1000", "everything", "K", "K 1", "K 0 -1", "K - +", "K 1 1 1", "K 1 1 1 1", "K 1 1 1 1 1 1",
     "K 1 1 1 1 1 1 1", "A K", "K A", "A K 1", "A K 0 -1", "K A LEFT LEFT", "A K LEFT LEFT 1", "A 1 K", "A 1 K 1", "1 K",
     "1 K LEFT", "2 A K", "1 1 K", "1 1 K LEFT", "OR A K", "STREAMS K 0", "GROUP g c STREAMS K >", "app:names GET other:* ALPHA",
     "app:names ALPHA STORE A STORE K", "app:places 1 1 1 km STORE A STORE K",
@@ -134,9 +134,14 @@ fn by_no_command_alone_in_a_transaction_a_script_or_a_function() {
 fn by_no_count_event_or_invalidation() {
     let (cluster, mut admin) = cluster();
     let [mut client, mut listener, mut tracker] = [(); 3].map(|()| user(&cluster));
-    for line in
-        ["DBSIZE", "RANDOMKEY", "CLUSTER COUNTKEYSINSLOT 1", "CLUSTER GETKEYSINSLOT 1 1", "MONITOR"]
-    {
+    for line in [
+        "DBSIZE",
+        "SWAPDB 0 1",
+        "RANDOMKEY",
+        "CLUSTER COUNTKEYSINSLOT 1",
+        "CLUSTER GETKEYSINSLOT 1 1",
+        "MONITOR",
+    ] {
         says(&mut client, line, "NOPERM");
     }
     assert!(!client.line("INFO").text().contains("db0"));

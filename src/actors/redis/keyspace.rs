@@ -39,6 +39,7 @@ pub(super) async fn run(caller: &Caller, command: ClusterWide) -> Reply {
             let is_known = command.is_known(caller.router.level());
             flush(caller, if is_known { command } else { Command::Flush }).await
         }
+        ClusterWide::Swap(..) => unreachable!("it is a command of one group"),
         ClusterWide::RandomKey => random_key(caller).await,
         ClusterWide::Keys { pattern } => keys(caller, pattern).await,
         ClusterWide::Scan { cursor, count, pattern, kind } => {

@@ -147,7 +147,8 @@ impl Transaction {
         // See `Command::limited`.
         if matches!(
             parsed,
-            Parsed::Data(Command::Eval(_) | Command::Call { .. }) | Parsed::Cluster(_)
+            Parsed::Data(Command::Eval(_) | Command::Call { .. } | Command::Whole { .. })
+                | Parsed::Cluster(_)
         ) {
             queue.kept_bytes += rights.map_or(0, Rights::bytes) * MEMORY_PER_BYTE_OF_RIGHTS;
         }

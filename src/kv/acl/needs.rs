@@ -130,6 +130,7 @@ pub(super) fn all_keys(found: Found, words: &[Bytes]) -> Option<(u8, Denial)> {
     let uses = match (found.command.name, found.spec().name) {
         ("sort" | "sort_ro", _) => return Some((READ, Denial::Sort(sort_option(words)?))),
         ("flushall" | "flushdb", _) => WRITE,
+        ("swapdb", _) => READ | WRITE,
         ("monitor", _) | ("slowlog", "get") => READ,
         ("dbsize" | "randomkey", _) | ("cluster", "countkeysinslot" | "getkeysinslot") => 0,
         _ => return None,

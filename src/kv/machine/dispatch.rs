@@ -59,6 +59,11 @@ impl Machine {
                 // Nothing comes between: all of it goes with this entry.
                 self.forget_database(rows, *database, usize::MAX).map(|_| Reply::Ok)
             }
+            Command::Whole { what: ClusterWide::Swap(one, other), .. }
+                if *one.max(other) < DATABASES =>
+            {
+                self.swap_databases(rows, [*one, *other])
+            }
             Command::FlushDatabase { database } if *database < DATABASES => {
                 self.forget_database(rows, *database, FORGOTTEN_MAX)
             }

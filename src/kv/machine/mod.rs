@@ -59,6 +59,7 @@ mod scripts;
 mod slot;
 mod state;
 mod strings;
+mod swap;
 mod sweep;
 #[cfg(test)]
 mod tests;

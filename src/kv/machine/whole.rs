@@ -80,7 +80,7 @@ impl Machine {
                     }
                 }
             }
-            ClusterWide::FlushAll | ClusterWide::FlushDatabase => {
+            ClusterWide::FlushAll | ClusterWide::FlushDatabase | ClusterWide::Swap(..) => {
                 Err(ReplyError::not_done("a write was sent as a read").into())
             }
         }

@@ -1,7 +1,6 @@
 //! Databases: which there are, and commands from one to another.
 
 use super::arguments::Answer;
-use super::keyspace::same_object;
 use crate::database::{DATABASES, stored};
 use crate::kv::{Command, ReplyError};
 
@@ -27,4 +26,9 @@ pub fn across(mut command: Command, from: u8, to: i32) -> Answer<Command> {
     };
     (*source, *target) = (stored(from, source), stored(to, target));
     if source == target { Err(same_object()) } else { Ok(command) }
+}
+
+/// Of a command that copies or moves a key to itself.
+pub(super) fn same_object() -> ReplyError {
+    ReplyError::err("source and destination objects are the same")
 }

@@ -1,6 +1,7 @@
 //! The commands on keys, whatever their values, and on all keys together.
 
 use super::arguments::{Answer, database, integer, is, key, keys, shown};
+use super::databases::{chosen, same_object};
 use super::expiry::{Unit, expire};
 use super::parsed::{Parsed, Resolved};
 use super::parts::by_bucket;
@@ -61,6 +62,12 @@ pub(super) fn parse(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
                 _ => Err(ReplyError::syntax()),
             };
         }
+        (Name::SwapDb, [_, one, other]) => {
+            let one = database(one).map_err(|_| ReplyError::err("invalid first DB index"))?;
+            let other = database(other).map_err(|_| ReplyError::err("invalid second DB index"))?;
+            let what = ClusterWide::Swap(chosen(one)?, chosen(other)?);
+            Command::Whole { what, database: 0, random: 0 }
+        }
         (Name::Move, [_, name, number]) => {
             let from = key(name)?;
             let command = Command::Move { to: from.clone(), from };
@@ -98,11 +105,6 @@ fn copy(from: &Bytes, to: &Bytes, options: &[Bytes]) -> Answer<Parsed> {
         None if from == to => Err(same_object()),
         None => Ok(Parsed::Data(command)),
     }
-}
-
-/// Of a command that copies or moves a key to itself.
-pub(super) fn same_object() -> ReplyError {
-    ReplyError::err("source and destination objects are the same")
 }
 
 fn scan(cursor: &[u8], options: &[Bytes]) -> Answer<ClusterWide> {

@@ -96,6 +96,7 @@ pub fn parse(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
         | N::Rename
         | N::RenameNx
         | N::Scan
+        | N::SwapDb
         | N::Touch
         | N::Ttl
         | N::Type

@@ -13,7 +13,7 @@ pub enum Name {
     Append, Decr, DecrBy, Get, GetDel, GetEx, GetRange, GetSet, Incr, IncrBy, IncrByFloat, MGet, MSet,
     MSetNx, PSetEx, Set, SetEx, SetNx, SetRange, StrLen, SubStr,
     Copy, DbSize, Del, Exists, Expire, ExpireAt, ExpireTime, FlushAll, FlushDb, Keys, Move, Persist, PExpire,
-    Object, PExpireAt, PExpireTime, PTtl, RandomKey, Rename, RenameNx, Scan, Touch, Ttl, Type, Unlink,
+    Object, PExpireAt, PExpireTime, PTtl, RandomKey, Rename, RenameNx, Scan, SwapDb, Touch, Ttl, Type, Unlink,
     Auth, Client, Echo, Hello, Ping, Quit, Reset, Select,
     Command, Config, Info, Memory, Shutdown, Time, Wait,
     Discard, Exec, Multi, Unwatch, Watch,

@@ -88,6 +88,8 @@ pub(super) const COMMANDS: &[Spec] = &[
         .since("2.8.0", "Goes through the keys in steps.")
         .costs("O(N) for N keys of a step")
         .tips(&["nondeterministic_output", "request_policy:special"]),
+    generic(Name::SwapDb, "swapdb", 3, WRITE | FAST).of("server", KEYSPACE | DANGEROUS).of_level(8)
+        .since("4.0.0", "Swaps the keys of two databases.").costs("O(N) for N keys"),
     generic(Name::Touch, "touch", -2, READONLY | FAST).keys(&all(&["RO"])).tips(SUM)
         .since("3.2.1", "Counts which of the keys named exist.").costs("O(N) for N keys"),
     generic(Name::Ttl, "ttl", 2, READONLY | FAST).keys(READ).tips(&["nondeterministic_output"])

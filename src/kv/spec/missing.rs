@@ -10,7 +10,7 @@ pub const MISSING: &[&str] = &[
     "cluster|flushslots", "cluster|forget", "cluster|meet", "cluster|myshardid", "cluster|replicate",
     "cluster|reset", "cluster|saveconfig", "cluster|set-config-epoch", "cluster|setslot", "debug", "failover",
     "migrate", "module|load", "module|loadex", "module|unload", "pfdebug", "pfselftest", "psync",
-    "replicaof", "restore-asking", "save", "slaveof", "swapdb",
+    "replicaof", "restore-asking", "save", "slaveof",
 ];
 
 /// Whether this subcommand is one of them.

@@ -4,7 +4,7 @@ use super::Connection;
 use crate::actors::router::Mode;
 use crate::database::stored;
 use crate::kv::parse::{ConnectionCommand, Parsed, across, chosen};
-use crate::kv::{Reply, ReplyError};
+use crate::kv::{ClusterWide, Command, Reply, ReplyError};
 
 /// From this feature level on all nodes know the databases above 0.
 const DATABASES_LEVEL: u32 = 4;
@@ -21,6 +21,11 @@ impl Connection {
             Parsed::Across(command, other) => {
                 self.check_database(chosen(other)?)?;
                 Parsed::Data(across(command, database, other)?)
+            }
+            Parsed::Data(Command::Whole { what: ClusterWide::Swap(..), .. })
+                if self.caller.mode() == Mode::Here =>
+            {
+                return Err(ReplyError::err("SWAPDB is not allowed in cluster mode"));
             }
             parsed if database == 0 => parsed,
             Parsed::Data(mut command) => {

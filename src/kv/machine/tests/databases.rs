@@ -1,4 +1,4 @@
-use super::{Replica, b, bulk, get, set, set_for};
+use super::{Replica, b, bulk, error, get, parsed, set, set_for, words};
 use crate::kv::scan::pattern_in;
 use crate::kv::{ClusterWide, Command, Reply, ScanPage};
 use crate::limits::BUCKETS;
@@ -77,4 +77,23 @@ fn one_database_is_forgotten_and_the_others_stay() {
     let all = Command::Whole { what: ClusterWide::FlushDatabase, database: 7, random: 0 };
     assert_eq!(replica.run(all), Reply::Ok);
     assert_eq!([0, 7].map(|it| size(&replica, it)), [1, 0].map(Reply::Integer));
+}
+
+#[test]
+fn keys_are_swapped_with_their_trees_and_deadlines() {
+    let (mut replica, swap) = (Replica::new(), parsed(&["SWAPDB", "0", "3"]));
+    replica.run(words(&format!("RPUSH both{}", " element".repeat(5_000))));
+    replica.run(placed(set_for("both", "short", 50), 3));
+    replica.run(set("alone", "v"));
+    replica.run(placed(set("both", "stays"), 4));
+    assert_eq!(replica.run_at(8, &swap), Reply::Ok);
+    assert_eq!(replica.read(&get("both")), bulk("short"));
+    replica.tick(60);
+    replica.check_parts();
+    assert_eq!([0, 3, 4].map(|it| size(&replica, it)), [0, 2, 1].map(Reply::Integer));
+    assert_eq!(replica.read(&placed(words("LINDEX both 2500"), 3)), bulk("element"));
+    // Its name has no room for the mark of a database: nothing is done.
+    replica.run(set(&"k".repeat(crate::limits::KEY_BYTES_MAX), "v"));
+    assert!(error(&replica.run_at(8, &swap)).contains("key is larger"));
+    assert_eq!([0, 3].map(|it| size(&replica, it)), [1, 2].map(Reply::Integer));
 }
