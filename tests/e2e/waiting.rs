@@ -94,6 +94,11 @@ fn who_waits_for_a_stream_gets_what_comes_from_then_on() {
     assert_eq!(writer.line("XGROUP DESTROY events workers"), Reply::Integer(1));
     let reply = worker.read().expect("it is told").to_string();
     assert!(reply.contains("NOGROUP"), "{reply}");
+    writer.line("XGROUP CREATE events workers $");
+    begin(&mut worker, "XREADGROUP GROUP workers w BLOCK 0 STREAMS events >");
+    wait_until_blocked(&cluster, 1);
+    writer.line("FLUSHALL");
+    assert!(worker.read().expect("it is told").to_string().contains("NOGROUP"));
 }
 
 #[test]

@@ -81,6 +81,17 @@ impl Pending {
         self.is(name) || self.within.iter().any(|(found, _)| found.command.id == name)
     }
 
+    /// Whether it may make this key grow.
+    fn adds_to(&self, key: &[u8]) -> bool {
+        let spec = self.found.map(|found| found.spec()).filter(|spec| spec.is(flag::DENYOOM));
+        spec.is_some_and(|spec| spec.keys_of(&self.request.arguments).any(|own| own == key))
+    }
+
+    /// Whether its user lost the right to it while it waited.
+    fn was_denied(&self, error: &ReplyError) -> bool {
+        error.code == "NOPERM" && self.found.is_some_and(|found| found.spec().is(flag::BLOCKING))
+    }
+
     /// Whether it certainly changes nothing.
     fn only_reads(&self) -> bool {
         self.found.is_some_and(|found| found.spec().is(flag::READONLY))

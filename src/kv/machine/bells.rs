@@ -14,6 +14,11 @@ pub(super) struct Bells {
 }
 
 impl Bells {
+    /// Any key may be gone.
+    pub(super) fn all_changed(&mut self) {
+        self.rung.clone_from(&self.keys);
+    }
+
     /// A key was written or removed.
     pub(super) fn changed(&mut self, row: &[u8]) {
         if self.keys.is_empty() {

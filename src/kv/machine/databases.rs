@@ -119,6 +119,7 @@ impl Machine {
             return self.forget_all_keys(rows);
         }
         self.change_watched(rows, Some(database));
+        self.bells.all_changed();
         self.journal.all_changed();
         let mut removed = 0;
         for bucket in (0..crate::limits::BUCKETS).map(Bucket) {

@@ -214,7 +214,10 @@ impl Machine {
     /// Answers, encoded, whose keys were forgotten: all buckets that are served here, as ranges.
     pub(super) fn forget_all_keys(&mut self, rows: &mut impl Rows) -> Answer {
         self.change_watched(rows, None);
-        self.journal.all_changed();
+        self.bells.all_changed();
+        if self.buckets.count_served() > 0 {
+            self.journal.all_changed();
+        }
         // What is on its way here is not forgotten, and still counted.
         let served = |bucket: &Bucket| self.buckets.served(*bucket).is_ok();
         let served: Vec<_> = (0..BUCKETS).map(Bucket).filter(served).collect();

@@ -58,6 +58,7 @@ impl Connection {
             }
             let end = match reply {
                 _ if pending.is_rejected => End::Rejected,
+                Reply::Error(ref error) if pending.was_denied(error) => End::Rejected,
                 Reply::Error(_) if words.is_none() => End::Failed,
                 _ => End::Done,
             };

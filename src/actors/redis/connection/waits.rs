@@ -6,6 +6,7 @@
 use super::{Batch, Connection, Inlet};
 use crate::actors::redis::output::Output;
 use crate::actors::redis::registry::Unblocked;
+use crate::database::shown;
 use crate::kv::parse::resolve;
 use crate::kv::{Command, Reply, ReplyError, Words};
 use crate::net::message::Outcome;
@@ -20,6 +21,9 @@ use tokio::io::{AsyncRead, AsyncWrite};
 const AHEAD_BYTES_MAX: usize = 1024 * 1024;
 /// Before it is asked again after an error.
 const PAUSE: Duration = Duration::from_millis(100);
+/// How long a client gives way at most, and between two looks whether somebody was served.
+const HEAD_START: Duration = Duration::from_millis(20);
+const LOOK: Duration = Duration::from_millis(1);
 /// A clock that is so near to what most nodes take for the time is right, milliseconds.
 const CLOCK_NOISE_MILLIS: u64 = 250;
 
@@ -38,7 +42,10 @@ impl Connection {
             return Ok(trouble.into());
         }
         let patience = words.patience().filter(|millis| *millis > 0).unwrap_or(u64::MAX);
-        let mut may_find = true;
+        self.give_way(batch, &words, output).await?;
+        let (entry, port) = (self.caller.entry.clone(), self.caller.port.clone());
+        // It counts as blocked until it has taken something.
+        let (mut may_find, mut blocked) = (true, None);
         loop {
             if may_find {
                 let reply = self.ask(batch, Command::Words(words.clone()), output).await?;
@@ -52,9 +59,7 @@ impl Connection {
             }
             // Those before it are not kept waiting.
             output.write().await?;
-            let entry = self.caller.entry.clone();
-            let port = self.caller.port.clone();
-            let _blocked = entry.blocked(&port.registry, &words);
+            blocked.get_or_insert_with(|| entry.blocked(&port.registry, &words));
             let command = Command::Words(words.clone());
             let mode = self.caller.mode();
             let mut rest = std::pin::pin!(self.caller.router.wait_for(command, since, left, mode));
@@ -104,6 +109,30 @@ impl Connection {
                 }
             };
         }
+    }
+
+    /// What a client has pushed in the same pipeline is left to those of this node who wait for it already.
+    async fn give_way<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        batch: &mut Batch,
+        words: &Words,
+        output: &mut Output<'_, S>,
+    ) -> io::Result<()> {
+        let is_fed = |key| batch.pending.iter().any(|it| it.adds_to(&shown(key)));
+        if words.rivals().is_none() || !words.sources().any(is_fed) {
+            return Ok(());
+        }
+        let port = self.caller.port.clone();
+        let before = port.registry.waiting_with(words);
+        self.flush(batch, output).await?;
+        let began = Instant::now();
+        while before > 0
+            && port.registry.waiting_with(words) >= before
+            && began.elapsed() < HEAD_START
+        {
+            tokio::time::sleep(LOOK).await;
+        }
+        Ok(())
     }
 
     /// The time by which those who wait are ordered. What is known of other clocks is late by the way that it came,

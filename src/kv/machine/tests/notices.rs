@@ -61,3 +61,15 @@ fn writes_that_change_something_are_changes_and_reads_are_counted() {
     replica.run(Command::Flush);
     assert!(replica.machine.take_notices().all_changed);
 }
+
+#[test]
+fn a_flush_rings_all_bells_and_invalidates_where_keys_can_be() {
+    for buckets in [0, 1] {
+        let mut replica = Replica::with_buckets(0..buckets);
+        replica.machine.set_interest(Interest { changes: true, ..Interest::default() });
+        replica.machine.listen(&"k".into(), true);
+        replica.run(Command::Flush);
+        assert_eq!(replica.machine.take_rung().len(), 1);
+        assert_eq!(replica.machine.take_notices().all_changed, buckets > 0);
+    }
+}
