@@ -97,10 +97,7 @@ impl Words {
         if self.spec.group == "stream" {
             return reading_patience(&self.words);
         }
-        // Keys that are counted follow the time.
-        let is_first = self.spec.keys.first().is_some_and(|keys| keys.is_counted);
-        let word = if is_first { self.words.get(1) } else { self.words.last() };
-        patience(word?).ok()
+        patience(self.words.get(self.spec.timeout_place(self.words.len()))?).ok()
     }
 
     /// With whom it shares what it finds: where one finds nothing, others of the same have nothing either.

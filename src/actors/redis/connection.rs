@@ -170,8 +170,8 @@ impl Connection {
         let mut inlet = Inlet { buffer: BytesMut::new(), guest };
         let mut is_last = false;
         loop {
-            let Taken { requests, trouble, starved } = self.take(&mut decoder, &mut inlet.buffer);
             self.caller.entry.holds(decoder.held_bytes().saturating_add(inlet.buffer.len()));
+            let Taken { requests, trouble, starved } = self.take(&mut decoder, &mut inlet.buffer);
             if !requests.is_empty() {
                 self.run(requests, &mut inlet, &mut output).await?;
                 if self.caller.login.is_in() {
@@ -180,6 +180,7 @@ impl Connection {
                 decoder.set_limits(self.limits());
                 held.answered();
             }
+            self.caller.entry.holds(decoder.held_bytes().saturating_add(inlet.buffer.len()));
             if let Some(trouble) = &trouble {
                 self.caller.port.metrics.protocol_errors.increment(1);
                 if *trouble != ProtocolError::Http && self.silence.answers() {

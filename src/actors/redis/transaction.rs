@@ -215,7 +215,11 @@ impl Queue {
             Parsed::Answer(reply) => Shape::Ready(reply),
             Parsed::Publish(news) => Shape::Later(Later::News(news)),
             Parsed::Connection(
-                command @ (ConnectionCommand::Client(_) | ConnectionCommand::Auth { .. }),
+                command @ (ConnectionCommand::Client(_)
+                | ConnectionCommand::Auth { .. }
+                | ConnectionCommand::Unwatch
+                | ConnectionCommand::Listen(..)
+                | ConnectionCommand::Leave(..)),
             ) => Shape::Later(Later::Connection(command)),
             Parsed::Server(ServerCommand::Shutdown { .. })
             | Parsed::Across(..)

@@ -16,6 +16,7 @@ mod pubsub;
 mod resolve;
 mod scripts;
 mod server;
+mod spelling;
 mod split;
 mod strings;
 #[cfg(test)]
@@ -31,4 +32,5 @@ pub use parsed::{
 pub use parts::COMMAND_BYTES_MAX;
 pub(super) use resolve::unknown_subcommand;
 pub use resolve::{parse, resolve};
+pub use spelling::parse_at_port;
 pub use split::{Join, Part, Split};

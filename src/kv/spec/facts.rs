@@ -327,6 +327,11 @@ impl Spec {
         }
     }
 
+    /// Where the seconds stand among so many words of a pop that waits. Keys that are counted follow them.
+    pub(in crate::kv) fn timeout_place(&self, words: usize) -> usize {
+        if self.keys.first().is_some_and(|keys| keys.is_counted) { 1 } else { words - 1 }
+    }
+
     /// The keys of a command given in words.
     pub fn keys_of<'a>(&'a self, words: &'a [Bytes]) -> impl Iterator<Item = &'a Bytes> {
         self.keys.iter().flat_map(|keys| keys.positions(words)).filter_map(|at| words.get(at))

@@ -37,6 +37,8 @@ pub struct Request {
     /// The name first.
     pub arguments: Vec<Bytes>,
 }
+/// What says that it is longer is no argument at all, as in Redis.
+const LENGTH_MAX: usize = 512 * 1024 * 1024;
 
 /// What a connection may send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -293,7 +295,8 @@ impl Decoder {
             first => return Err(ProtocolError::ExpectedBulk(first.copied().unwrap_or(b'\r'))),
         }
         let length = decimal(&line[1..]).ok_or(ProtocolError::BulkLength)?;
-        let length = usize::try_from(length).map_err(|_| ProtocolError::BulkLength)?;
+        let length = usize::try_from(length).ok().filter(|length| *length <= LENGTH_MAX);
+        let length = length.ok_or(ProtocolError::BulkLength)?;
         if length > BULK_BYTES_UNAUTHENTICATED_MAX && !self.limits.authenticated {
             return Err(ProtocolError::BulkUnauthenticated);
         }

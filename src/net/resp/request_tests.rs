@@ -90,7 +90,8 @@ fn errors_are_those_of_redis() {
         (b"*1\r\n$9223372036854775808\r\n", "Protocol error: invalid bulk length"),
         (b"set \"a\r\n", "Protocol error: unbalanced quotes in request"),
         (b"*1\r\n$8388609\r\n", "value is larger than 8388608 bytes"),
-        (b"*1\r\n$9223372036854775807\r\n", "value is larger than 8388608 bytes"),
+        (b"*1\r\n$536870913\r\n", "Protocol error: invalid bulk length"),
+        (b"*1\r\n$536870912\r\n", "value is larger than 8388608 bytes"),
         (b"POST / HTTP/1.1\r\n", "Protocol error: this is no HTTP port"),
     ] {
         assert_eq!(error(input).to_string(), text, "{}", String::from_utf8_lossy(input));

@@ -6,7 +6,9 @@ use crate::actors::redis::output::Output;
 use crate::actors::redis::turn::Turn;
 use crate::actors::redis::{keyspace, server};
 use crate::actors::rounds::Round;
-use crate::kv::parse::{ConnectionCommand, Parsed, Resolved, ServerCommand, parse, resolve};
+use crate::kv::parse::{
+    ConnectionCommand, Parsed, Resolved, ServerCommand, parse_at_port, resolve,
+};
 use crate::kv::spec::Name;
 use crate::kv::{Command, Question, Reply, ReplyError};
 use crate::net::resp::Request;
@@ -43,7 +45,7 @@ impl Connection {
                 Err(error) => Err(error),
             };
             let is_rejected = admitted.is_err();
-            let parsed = admitted.and_then(|found| self.place(parse(found, words)?));
+            let parsed = admitted.and_then(|found| self.place(parse_at_port(found, words)?));
             let is_message =
                 matches!(parsed, Ok(Parsed::Publish(_))) && !self.transaction.is_open();
             // Messages and other commands do not overtake each other.
@@ -119,12 +121,16 @@ impl Connection {
             }
             Ok(Parsed::Connection(ConnectionCommand::Listen(topic, names))) => {
                 self.flush(batch, output).await?;
-                self.listen(topic, names, output).await?;
+                let confirmations = self.listen(topic, names);
+                self.confirm(confirmations, output).await?;
                 return Ok(unanswered(batch));
             }
             Ok(Parsed::Connection(ConnectionCommand::Leave(topic, names))) => {
                 self.flush(batch, output).await?;
-                self.leave(topic, names, output).await?;
+                let confirmations = self.leave(topic, names);
+                // No message comes behind its confirmation.
+                self.bring_news(output).await?;
+                self.confirm(confirmations, output).await?;
                 return Ok(unanswered(batch));
             }
             Ok(Parsed::Connection(ConnectionCommand::Exec)) => {

@@ -56,10 +56,12 @@ impl Connection {
                 self.transaction.unwatch();
                 Reply::Ok
             }
-            ConnectionCommand::Exec
-            | ConnectionCommand::Watch(_)
-            | ConnectionCommand::Listen(..)
-            | ConnectionCommand::Leave(..) => unreachable!("they are answered in another way"),
+            // Within a transaction, whose commands have one reply each.
+            ConnectionCommand::Listen(topic, names) => self.listen(topic, names).pop()?,
+            ConnectionCommand::Leave(topic, names) => self.leave(topic, names).pop()?,
+            ConnectionCommand::Exec | ConnectionCommand::Watch(_) => {
+                unreachable!("they are answered in another way")
+            }
             ConnectionCommand::Select(number) => self.select(number),
             ConnectionCommand::Client(command) => return self.client(command).await,
             ConnectionCommand::OnlyFunctions => {

@@ -124,36 +124,26 @@ impl Connection {
         self.listening.is_on() && self.caller.version == RespVersion::Resp2
     }
 
-    /// SUBSCRIBE and its kin: each name is answered by a message of its own.
-    pub(super) async fn listen<S: AsyncRead + AsyncWrite + Unpin>(
-        &mut self,
-        topic: Topic,
-        names: Vec<Bytes>,
-        output: &mut Output<'_, S>,
-    ) -> io::Result<()> {
+    /// SUBSCRIBE and its kin: a confirmation for each name, or one error.
+    pub(super) fn listen(&mut self, topic: Topic, names: Vec<Bytes>) -> Vec<Reply> {
         let buckets: BTreeSet<_> = names.iter().map(|name| bucket_of(name)).collect();
         if topic == Topic::Sharded && self.caller.mode() == Mode::Here && buckets.len() > 1 {
-            return output.reply(ReplyError::cross_slot().into(), self.caller.version).await;
+            return vec![ReplyError::cross_slot().into()];
         }
         let word = match topic {
             Topic::Channel => "subscribe",
             Topic::Pattern => "psubscribe",
             Topic::Sharded => "ssubscribe",
         };
-        for name in names {
+        let listen = |name| {
             self.listening.listen(topic, &name);
-            self.told(word, Reply::Bulk(name), topic, output).await?;
-        }
-        Ok(())
+            self.confirmation(word, Reply::Bulk(name), topic)
+        };
+        names.into_iter().map(listen).collect()
     }
 
-    /// UNSUBSCRIBE and its kin.
-    pub(super) async fn leave<S: AsyncRead + AsyncWrite + Unpin>(
-        &mut self,
-        topic: Topic,
-        mut names: Vec<Bytes>,
-        output: &mut Output<'_, S>,
-    ) -> io::Result<()> {
+    /// UNSUBSCRIBE and its kin: a confirmation for each name.
+    pub(super) fn leave(&mut self, topic: Topic, mut names: Vec<Bytes>) -> Vec<Reply> {
         let word = match topic {
             Topic::Channel => "unsubscribe",
             Topic::Pattern => "punsubscribe",
@@ -164,27 +154,32 @@ impl Connection {
             names = like.map(|(_, name)| name.clone()).collect();
         }
         if names.is_empty() {
-            return self.told(word, Reply::Nil, topic, output).await;
+            return vec![self.confirmation(word, Reply::Nil, topic)];
         }
-        for name in names {
+        let leave = |name| {
             self.listening.leave(topic, &name);
-            // None comes behind the confirmation.
-            self.bring_news(output).await?;
-            self.told(word, Reply::Bulk(name), topic, output).await?;
-        }
-        Ok(())
+            self.confirmation(word, Reply::Bulk(name), topic)
+        };
+        names.into_iter().map(leave).collect()
     }
 
-    async fn told<S: AsyncRead + AsyncWrite + Unpin>(
-        &mut self,
-        word: &str,
-        name: Reply,
-        topic: Topic,
+    fn confirmation(&self, word: &str, name: Reply, topic: Topic) -> Reply {
+        Reply::Array(vec![Reply::text(word), name, self.listening.count(topic)])
+    }
+
+    /// Confirmations are messages, which Redis 7.2 sends whatever CLIENT REPLY says.
+    pub(super) async fn confirm<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        confirmations: Vec<Reply>,
         output: &mut Output<'_, S>,
     ) -> io::Result<()> {
-        let items = [Reply::text(word), name, self.listening.count(topic)];
-        // It is a message, which Redis 7.2 sends whatever CLIENT REPLY says.
-        output.push(&items, self.caller.version).await
+        for confirmation in confirmations {
+            match confirmation {
+                Reply::Array(items) => output.push(&items, self.caller.version).await?,
+                error => output.reply(error, self.caller.version).await?,
+            }
+        }
+        Ok(())
     }
 
     /// Brings the client the messages that have come for it.

@@ -1,0 +1,59 @@
+//! Rare ways to write a command that Redis takes. The port turns them into the usual ones, so replicas, for which
+//! the meaning of words is fixed, need not know them.
+
+use super::arguments::{Answer, is};
+use super::parsed::{Parsed, Resolved};
+use super::resolve::parse;
+use crate::kv::ReplyError;
+use crate::kv::spec::{Spec, flag};
+use bytes::Bytes;
+
+/// As [`parse`], for what a client sends itself.
+///
+/// # Errors
+/// What the client did wrong.
+pub fn parse_at_port(found: Resolved, words: &[Bytes]) -> Answer<Parsed> {
+    let spec = found.spec();
+    let usual = match spec.name {
+        "sort" => Some(with_last_store(words)),
+        "getkeys" | "getkeysandflags" if words.get(2).is_some_and(|name| is(name, "SORT")) => {
+            Some([&words[..2], &with_last_store(&words[2..])].concat())
+        }
+        _ if spec.is(flag::BLOCKING) && spec.group != "stream" => {
+            with_decimal_timeout(spec, words)?
+        }
+        _ => None,
+    };
+    parse(found, usual.as_deref().unwrap_or(words))
+}
+
+/// Of several targets of SORT the last counts.
+fn with_last_store(words: &[Bytes]) -> Vec<Bytes> {
+    let (head, mut rest) = words.split_at(words.len().min(2));
+    let (mut store, mut others) = (&rest[..0], Vec::new());
+    while let Some(name) = rest.first() {
+        let lengths = [("STORE", 2), ("BY", 2), ("GET", 2), ("LIMIT", 3)];
+        let length = lengths.iter().find(|(known, _)| is(name, known)).map_or(1, |it| it.1);
+        let Some((option, more)) = rest.split_at_checked(length) else { break };
+        if is(name, "STORE") {
+            store = option;
+        } else {
+            others.extend_from_slice(option);
+        }
+        rest = more;
+    }
+    [head, store, &others, rest].concat()
+}
+
+/// `None` unless the seconds to wait are a hexadecimal number.
+fn with_decimal_timeout(spec: &Spec, words: &[Bytes]) -> Answer<Option<Vec<Bytes>>> {
+    let place = spec.timeout_place(words.len());
+    let digits = words[place].strip_prefix(b"0x").and_then(|it| std::str::from_utf8(it).ok());
+    let Some(seconds) = digits.and_then(|it| i64::from_str_radix(it, 16).ok()) else {
+        return Ok(None);
+    };
+    seconds.checked_mul(1_000).ok_or_else(|| ReplyError::err("timeout is out of range"))?;
+    let mut words = words.to_vec();
+    words[place] = seconds.to_string().into();
+    Ok(Some(words))
+}
