@@ -85,13 +85,16 @@ struct Table {
 }
 
 impl Table {
-    fn note(&mut self, id: u64, key: &[u8]) {
+    /// Whether that is new.
+    fn note(&mut self, id: u64, key: &[u8]) -> bool {
         // A copy, or it would keep all of the buffer that it came in.
         let readers = self.readers.entry(Bytes::copy_from_slice(key)).or_default();
         if readers.is_empty() {
             self.key_bytes += KEY_BYTES + key.len();
         }
-        self.items += usize::from(readers.insert(id));
+        let is_new = readers.insert(id);
+        self.items += usize::from(is_new);
+        is_new
     }
 
     /// Tells the readers of a key, but for those who are spared: they go on tracking it.
@@ -156,18 +159,62 @@ impl Trackers {
     /// It is about to read these keys.
     pub(crate) fn reads<'a>(&self, id: u64, keys: impl Iterator<Item = &'a Bytes>) {
         let mut table = self.table();
-        keys.for_each(|key| table.note(id, key));
+        for key in keys {
+            table.note(id, key);
+        }
     }
 
-    /// It is about to change each of these keys once, and does not want to hear of that.
-    pub(crate) fn writes<'a>(&self, id: u64, keys: impl Iterator<Item = &'a Bytes>) {
+    /// It may be about to read these keys: those that it did not track before.
+    pub(crate) fn may_read(&self, id: u64, keys: &BTreeSet<Bytes>) -> BTreeSet<Bytes> {
+        let mut table = self.table();
+        keys.iter().filter(|key| table.note(id, key)).cloned().collect()
+    }
+
+    /// It has not read them after all.
+    pub(crate) fn has_not_read<'a>(&self, id: u64, keys: impl Iterator<Item = &'a Bytes>) {
+        let table = &mut *self.table();
+        for key in keys {
+            // Its own change, which may be heard of later, no longer finds it.
+            if let Some(client) = table.clients.get_mut(&id) {
+                client.own.remove(key);
+            }
+            let Some(readers) = table.readers.get_mut(key) else { continue };
+            table.items -= usize::from(readers.remove(&id));
+            if readers.is_empty() {
+                table.readers.remove(key);
+                table.key_bytes -= KEY_BYTES + key.len();
+            }
+        }
+    }
+
+    /// It is about to change each of these keys once, and does not want to hear of that: those of which it is spared
+    /// a change.
+    pub(crate) fn writes<'a>(
+        &self,
+        id: u64,
+        keys: impl Iterator<Item = &'a Bytes>,
+    ) -> BTreeSet<Bytes> {
+        let mut spared = BTreeSet::new();
         let Table { clients, readers, .. } = &mut *self.table();
-        let Some(client) = clients.get_mut(&id) else { return };
+        let Some(client) = clients.get_mut(&id) else { return spared };
         for key in keys.collect::<BTreeSet<_>>() {
             let would_hear = !client.prefixes.is_empty()
                 || readers.get(key).is_some_and(|ids| ids.contains(&id));
             if would_hear && client.own.len() < OWN_WRITES_MAX {
                 *client.own.entry(Bytes::copy_from_slice(key)).or_default() += 1;
+                spared.insert(key.clone());
+            }
+        }
+        spared
+    }
+
+    /// It may not have changed them after all: a change that it has been spared is told.
+    pub(crate) fn has_not_written<'a>(&self, id: u64, keys: impl Iterator<Item = &'a Bytes>) {
+        if let Some(client) = self.table().clients.get_mut(&id) {
+            for key in keys {
+                if !client.has_made(key) {
+                    client.tell(Some(vec![key.clone()]));
+                }
             }
         }
     }
@@ -247,6 +294,19 @@ mod tests {
             told()
         });
         assert_eq!(heard, [0, 0, 1, 0]);
+    }
+
+    #[test]
+    fn a_change_that_passed_for_that_of_a_script_is_told_afterwards() {
+        let (trackers, told) = reader();
+        assert!(trackers.may_read(1, &KEYS.iter().cloned().collect()).is_empty());
+        trackers.has_not_written(1, trackers.writes(1, KEYS.iter()).iter());
+        let spared = trackers.writes(1, KEYS.iter());
+        trackers.changed(GroupId(1), Index(1), &KEYS);
+        assert_eq!(told(), 0);
+        trackers.has_not_written(1, spared.iter());
+        trackers.has_not_read(1, KEYS.iter());
+        assert_eq!((told(), trackers.counts()), (1, [1, 0, 0, 0]));
     }
 
     #[test]

@@ -11,12 +11,13 @@ use super::functions::FunctionCommand;
 use super::spec::flag;
 use super::whole::ClusterWide;
 use super::words::Words;
-use crate::database::stored;
+use crate::database::{shown, stored};
 use crate::ids::{Bucket, NodeId};
 use crate::shard::bucket_of;
 use crate::time::UnixMillis;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// When SET and its kin write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -317,6 +318,8 @@ pub enum Command {
         rights: Box<Rights>,
         command: Box<Command>,
     },
+    /// A script, answered with its [`super::Trace`]. From feature level 8 on.
+    Traced(Box<Command>),
 }
 
 /// The feature level from which on all nodes know [`Command::IncrByDecimal`].
@@ -331,7 +334,7 @@ const FLOW_LEVEL: u32 = 5;
 const DUMPS_LEVEL: u32 = 6;
 /// The first feature level with functions, users, and all of OBJECT.
 const FUNCTIONS_LEVEL: u32 = 7;
-/// The first feature level with SWAPDB.
+/// The first feature level with SWAPDB and [`Command::Traced`].
 const SWAP_LEVEL: u32 = 8;
 
 /// What may be asked of a key besides its value.
@@ -385,7 +388,9 @@ macro_rules! any_key {
             }
             Self::Words(words) | Self::Within { words, .. } => words.$any_key(&mut *$is_wanted),
             Self::Eval(eval) | Self::Call { eval, .. } => eval.keys.$iter().any(&mut *$is_wanted),
-            Self::Limited { command, .. } => command.$any_key(&mut *$is_wanted),
+            Self::Limited { command, .. } | Self::Traced(command) => {
+                command.$any_key(&mut *$is_wanted)
+            }
             Self::Together { watched, commands } => {
                 watched.$iter().any(|(key, _)| $is_wanted(key))
                     || commands.$iter().any(|command| command.$any_key(&mut *$is_wanted))
@@ -430,7 +435,9 @@ impl Command {
     #[must_use]
     pub fn is_known(&self, level: u32) -> bool {
         match self {
-            Self::Whole { what: ClusterWide::Swap(..), .. } => level >= SWAP_LEVEL,
+            Self::Whole { what: ClusterWide::Swap(..), .. } | Self::Traced(_) => {
+                level >= SWAP_LEVEL
+            }
             Self::Limited { command, .. } => level >= FUNCTIONS_LEVEL && command.is_known(level),
             Self::Call { .. } | Self::Script(ScriptCommand::Function(_)) => {
                 level >= FUNCTIONS_LEVEL
@@ -454,6 +461,13 @@ impl Command {
             Self::Describe { .. } => level >= FUNCTIONS_LEVEL,
             _ => true,
         }
+    }
+
+    /// Whether it is a script with keys, and all nodes know [`Command::Traced`].
+    #[must_use]
+    pub fn is_traceable(&self, level: u32) -> bool {
+        level >= SWAP_LEVEL
+            && matches!(self, Self::Eval(eval) | Self::Call { eval, .. } if !eval.keys.is_empty())
     }
 
     /// The same that asks for a short reply, if the reply may be of any size and all nodes know how to go on then.
@@ -484,6 +498,7 @@ impl Command {
             Self::Eval(_) | Self::Call { .. } | Self::Whole { .. } => {
                 Self::Limited { rights: Box::new(rights.clone()), command: Box::new(self) }
             }
+            Self::Traced(command) => Self::Traced(Box::new(command.limited(rights))),
             Self::Together { watched, commands } => {
                 let commands =
                     commands.into_iter().map(|command| command.limited(rights)).collect();
@@ -501,7 +516,7 @@ impl Command {
                 commands.iter_mut().for_each(|command| command.draw(random));
             }
             Self::Eval(eval) | Self::Call { eval, .. } => eval.random = random(),
-            Self::Limited { command, .. } => command.draw(random),
+            Self::Limited { command, .. } | Self::Traced(command) => command.draw(random),
             Self::Whole { random: drawn, .. } | Self::RandomKeyOf { random: drawn, .. } => {
                 *drawn = random();
             }
@@ -555,7 +570,7 @@ impl Command {
             | Self::Flush => true,
             Self::GetEx { expiry, .. } => *expiry != GetExpiry::Keep,
             Self::Eval(eval) | Self::Call { eval, .. } => !eval.is_read_only,
-            Self::Limited { command, .. } => command.is_write(),
+            Self::Limited { command, .. } | Self::Traced(command) => command.is_write(),
             Self::Script(ScriptCommand::Function(command)) => command.is_write(),
             Self::Script(command) => !matches!(command, ScriptCommand::Exists(_)),
             Self::Whole { what, .. } => {
@@ -593,7 +608,7 @@ impl Command {
     pub fn grows(&self) -> bool {
         match self {
             Self::Words(words) => return words.spec().is(flag::DENYOOM),
-            Self::Limited { command, .. } => return command.grows(),
+            Self::Limited { command, .. } | Self::Traced(command) => return command.grows(),
             Self::Together { commands, .. } => return commands.iter().any(Self::grows),
             _ => {}
         }
@@ -619,7 +634,7 @@ impl Command {
     pub fn bucket(&self) -> Option<Bucket> {
         match self {
             Self::CountKeys { bucket } | Self::KeysInBucket { bucket, .. } => Some(*bucket),
-            Self::Limited { command, .. } => command.bucket(),
+            Self::Limited { command, .. } | Self::Traced(command) => command.bucket(),
             Self::Script(ScriptCommand::Function(command)) => Some(command.bucket()),
             // Without a key they are anybody's who has the first bucket.
             Self::Eval(_) | Self::Call { .. } | Self::Whole { .. } | Self::Together { .. } => {
@@ -638,6 +653,17 @@ impl Command {
             true
         });
         first
+    }
+
+    /// All its keys, as its client knows them.
+    #[must_use]
+    pub fn shown_keys(&self) -> BTreeSet<Bytes> {
+        let mut keys = BTreeSet::new();
+        self.any_key(&mut |key| {
+            keys.insert(shown(key));
+            false
+        });
+        keys
     }
 
     /// The buckets of all its keys.
@@ -665,7 +691,7 @@ impl Command {
         match self {
             Self::Words(words) | Self::Within { words, .. } => words.keys().nth(1).is_some(),
             Self::Eval(eval) | Self::Call { eval, .. } => eval.keys.len() > 1,
-            Self::Limited { command, .. } => command.has_several_keys(),
+            Self::Limited { command, .. } | Self::Traced(command) => command.has_several_keys(),
             Self::Rename { .. }
             | Self::Copy { .. }
             | Self::MSetNx { .. }
@@ -700,6 +726,7 @@ impl Command {
             Self::Words(words) | Self::Within { words, .. } => words.bytes(),
             Self::Eval(eval) => eval.bytes(),
             Self::Call { function, eval } => function.len() + eval.bytes(),
+            Self::Traced(command) => command.bytes(),
             Self::Limited { rights, command } => rights.bytes() + command.bytes(),
             Self::Script(ScriptCommand::Function(command)) => command.bytes(),
             Self::Script(ScriptCommand::Load(text)) => text.len(),

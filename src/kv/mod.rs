@@ -31,6 +31,7 @@ pub mod scan;
 mod script;
 mod session;
 pub mod spec;
+mod trace;
 mod tree;
 pub mod tuning;
 mod types;
@@ -52,6 +53,7 @@ pub use machine::{
 pub use pubsub::{News, Question, Topic};
 pub use reply::{Redirect, Reply, ReplyError};
 pub use session::{SessionLimits, SessionRef, refused_by_time};
+pub use trace::{Trace, surely_changes};
 pub use whole::ClusterWide;
 pub use words::Words;
 

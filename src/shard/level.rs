@@ -14,7 +14,7 @@
 //! | 5 | replies of any size: `Command::Within`, `Work::Piece`; limits of what sets have together; `Command::Compare` |
 //! | 6 | DUMP, RESTORE; backups: `Command::Save`, `Work::Hold` |
 //! | 7 | bitmaps, HyperLogLog, geo, fields that expire; `Command::Call`, `Limited`, `ScriptCommand::Function`, `Item::Functions`; entries of version 5; `ConfigCommand::Help`; `AdminRequest::Vitals`, `Samples` between nodes; users and settings: `ConfigCommand::Configure`, `ConfigQuery::WithSettings`, tables with settings; `PeerMessage::Ports` |
-//! | 8 | entries of version 6; `ClusterWide::Swap`, `Reply::BigNumber`; WAIT in scripts, ranges of names among different scores, draws of HRANDFIELD, a limit for FUNCTION RESTORE; `PortMessage::Use`; REPLCONF, SYNC |
+//! | 8 | entries of version 6; `Command::Traced`, `ClusterWide::Swap`, `Reply::BigNumber`; WAIT in scripts, ranges of names among different scores, draws of HRANDFIELD, a limit for FUNCTION RESTORE; `PortMessage::Use`; REPLCONF, SYNC |
 
 /// The newest level that this program knows.
 pub const LEVEL_NEWEST: u32 = 8;

@@ -91,4 +91,9 @@ fn listeners_hear_of_keys_at_every_node() {
             );
         }
     }
+    // Of a script's keys only those that it reads.
+    says(&mut client, "EVAL return{redis.call('strlen',KEYS[2])} 2 {k}named {k}read", "[:0]");
+    says(&mut client, "MSET {k}named 1 {k}read 1", "+OK");
+    let told = std::iter::repeat_with(|| next(&mut redirect)).find(|told| told.contains("{k}"));
+    assert!(told.is_some_and(|told| told.contains("{k}read")));
 }

@@ -288,6 +288,7 @@ fn values_of(command: &Command) -> usize {
         | Command::Eval(_)
         | Command::Call { .. }
         | Command::Limited { .. }
+        | Command::Traced(_)
         | Command::Whole { .. } => 1,
         Command::Together { commands, .. } => commands.iter().map(values_of).sum(),
         _ => 0,
@@ -302,6 +303,7 @@ fn strings_of(command: &Command) -> usize {
         | Command::Eval(_)
         | Command::Call { .. }
         | Command::Limited { .. }
+        | Command::Traced(_)
         | Command::Whole { .. }
         | Command::Together { .. } => 0,
         command => values_of(command),

@@ -36,6 +36,11 @@ impl Machine {
             Command::Limited { rights, command } if command.is_write() => {
                 self.eval(rows, command, Some(rights))
             }
+            Command::Traced(script) if script.is_write() => {
+                self.begin_trace(script);
+                let answer = self.run(rows, script);
+                self.end_trace(answer)
+            }
             Command::Script(ScriptCommand::Function(asked)) if !asked.is_write() => {
                 let answer = self.tell_functions(asked);
                 self.budget.answered(answer)
@@ -202,6 +207,10 @@ impl Machine {
                 }
                 _ => self.eval_read_only(rows, command, Some(rights), now),
             },
+            Command::Traced(script) if !script.is_write() => {
+                self.begin_trace(script);
+                self.end_trace(self.answer(rows, script, now))
+            }
             Command::Script(ScriptCommand::Function(command)) => self.tell_functions(command),
             Command::Script(ScriptCommand::Exists(names)) => self.know_scripts(names),
             Command::Whole { what, database, random } if !command.is_write() => {
@@ -240,6 +249,7 @@ impl Machine {
             | Command::Eval(_)
             | Command::Call { .. }
             | Command::Limited { .. }
+            | Command::Traced(_)
             | Command::Script(_)
             | Command::Whole { .. }
             | Command::Move { .. }

@@ -11,6 +11,7 @@ use crate::kv::command::Command;
 use crate::kv::eval::Eval;
 use crate::kv::reply::Reply;
 use crate::kv::script::{self, Keeper};
+use crate::kv::trace::Trace;
 use crate::rows::Rows;
 use crate::shard::bucket_of;
 use crate::time::UnixMillis;
@@ -35,7 +36,7 @@ impl<R: Rows> Keeper for Writing<'_, R> {
     }
 
     fn note(&self, call: &Call<'_>) {
-        self.machine.journal.called(call);
+        self.machine.note(call);
     }
 
     fn work(&mut self) -> u64 {
@@ -68,7 +69,7 @@ impl<R: Rows> Keeper for Reading<'_, R> {
     }
 
     fn note(&self, call: &Call<'_>) {
-        self.machine.journal.called(call);
+        self.machine.note(call);
     }
 
     fn work(&mut self) -> u64 {
@@ -89,6 +90,22 @@ impl<R: Rows> Keeper for Reading<'_, R> {
 }
 
 impl Machine {
+    fn note(&self, call: &Call<'_>) {
+        self.journal.called(call);
+        if let Some(trace) = &mut *self.trace.borrow_mut() {
+            trace.note(call);
+        }
+    }
+
+    pub(super) fn begin_trace(&self, script: &Command) {
+        self.trace.replace(Some(Trace::new(script.shown_keys())));
+    }
+
+    pub(super) fn end_trace(&self, answer: Answer) -> Answer {
+        let trace = self.trace.take().unwrap_or_default();
+        Ok(trace.beside(answer?))
+    }
+
     fn serves(&self, eval: &Eval) -> Result<(), Fault> {
         if eval.keys.is_empty() {
             self.buckets.served(Bucket(0))?;

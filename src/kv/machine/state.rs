@@ -24,11 +24,12 @@ use crate::kv::events::{Interest, Notices};
 use crate::kv::migration::{LiveMarks, Moves};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::session::{Session, SessionLimits, SessionRef, Sessions, Verdict};
+use crate::kv::trace::Trace;
 use crate::rows::{RowGeneration, Rows};
 use crate::shard::BucketRange;
 use crate::time::UnixMillis;
 use bytes::Bytes;
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
 /// With what a data group is born: equal on all its replicas.
@@ -114,6 +115,8 @@ pub struct Machine {
     pub(super) databases: Databases,
     pub(super) bells: Bells,
     pub(super) journal: Journal,
+    /// Of the script that runs, if its client wants one.
+    pub(super) trace: RefCell<Option<Trace>>,
     /// Collections that the present entry has changed.
     pub(super) desk: Desk,
     /// The deadline of the first due row, or earlier; `None` only if there is no due row.
@@ -211,6 +214,7 @@ impl Machine {
             databases: Databases::default(),
             bells: Bells::default(),
             journal: Journal::default(),
+            trace: RefCell::default(),
             desk: Desk::default(),
             next_due: None,
             swept: UnixMillis(0),

@@ -94,7 +94,8 @@ impl Connection {
         inlet: &mut Inlet,
         output: &mut Output<'_, S>,
     ) -> std::io::Result<bool> {
-        if let Some(found) = found.filter(|_| parsed.is_ok()) {
+        let is_traced = matches!(&parsed, Ok(Parsed::Data(command)) if self.wants_trace(command));
+        if let Some(found) = found.filter(|_| parsed.is_ok() && !is_traced) {
             self.track(found, asked);
             self.audit(found);
         }
@@ -104,6 +105,10 @@ impl Connection {
                 let reply = self.wait(batch, words, asked, inlet, output).await?;
                 // To wait is not to be slow.
                 batch.start = Instant::now();
+                batch.turn.ready(reply);
+            }
+            Ok(Parsed::Data(script)) if is_traced => {
+                let reply = Box::pin(self.trace(batch, script, output)).await?;
                 batch.turn.ready(reply);
             }
             Ok(Parsed::Data(command)) => self.data(batch, command, output).await?,

@@ -1,14 +1,16 @@
 //! CLIENT TRACKING of one connection: its mode, and which keys of its commands are noted.
 
-use super::Connection;
+use super::{Batch, Connection};
+use crate::actors::redis::output::Output;
 use crate::actors::redis::{chores, settings};
 use crate::actors::trackers::Tracker;
 use crate::kv::parse::{Resolved, TrackingOptions};
 use crate::kv::spec::{Name, flag};
-use crate::kv::{Reply, ReplyError};
+use crate::kv::{Command, Reply, ReplyError, Trace, surely_changes};
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Weak};
+use tokio::io::{AsyncRead, AsyncWrite};
 
 /// Prefixes of one connection: each change of a key is held against all.
 const PREFIXES_MAX: usize = 256;
@@ -18,6 +20,14 @@ pub(super) struct Tracking {
     options: TrackingOptions,
     /// CLIENT CACHING was given for the next command or transaction.
     is_exception: bool,
+}
+
+impl Tracking {
+    /// Whether the keys that the next command reads are noted.
+    fn notes_reads(&self) -> bool {
+        self.options.prefixes.is_empty()
+            && self.options.caching.is_none_or(|yes| yes == self.is_exception)
+    }
 }
 
 impl Connection {
@@ -117,24 +127,58 @@ impl Connection {
 
     /// A command is about to be carried out.
     pub(super) fn track(&mut self, found: Resolved, words: &[Bytes]) {
-        let Some(Tracking { options, is_exception }) = &mut self.tracking else { return };
+        let Some(tracking) = &mut self.tracking else { return };
         let (trackers, id) = (&self.shared.trackers, self.caller.entry.id);
-        if options.no_loop && surely_changes(found, words) {
+        if tracking.options.no_loop && surely_changes(found, words) {
             trackers.writes(id, found.spec().keys_of(words));
         }
-        if options.prefixes.is_empty() && options.caching.is_none_or(|yes| yes == *is_exception) {
+        if tracking.notes_reads() {
             let queued =
                 if found.command.id == Name::Exec { self.transaction.queued() } else { &[] };
             let all =
                 queued.iter().map(|(found, words)| (*found, &words[..])).chain([(found, words)]);
-            // What a script reads is not known here: all keys that it declares are noted.
+            // Of a script without a trace all keys that it declares are noted.
             let reads = all.filter(|(found, _)| {
                 found.spec().flags & (flag::READONLY | flag::NO_MANDATORY_KEYS) != 0
             });
             trackers.reads(id, reads.flat_map(|(found, words)| found.spec().keys_of(words)));
             chores::trim_tracked(&self.shared, &self.caller.login.policy);
         }
-        *is_exception &= matches!(found.command.id, Name::Client | Name::Multi);
+        tracking.is_exception &= matches!(found.command.id, Name::Client | Name::Multi);
+    }
+
+    /// Whether it is a script of which it matters what it does with its keys, and the cluster can tell.
+    pub(super) fn wants_trace(&self, command: &Command) -> bool {
+        self.tracking.as_ref().is_some_and(|it| it.notes_reads() || it.options.no_loop)
+            && command.is_traceable(self.caller.router.level())
+    }
+
+    /// Carries out such a script. Its keys are noted as if it read and changed all; what it did not is taken back.
+    pub(super) async fn trace<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        batch: &mut Batch,
+        script: Command,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Result<Reply> {
+        self.flush(batch, output).await?;
+        let (id, keys) = (self.caller.entry.id, script.shown_keys());
+        let (mut noted, mut spared) = (BTreeSet::new(), BTreeSet::new());
+        if let Some(tracking) = &mut self.tracking {
+            if tracking.notes_reads() {
+                noted = self.shared.trackers.may_read(id, &keys);
+            }
+            if tracking.options.no_loop {
+                spared = self.shared.trackers.writes(id, keys.iter());
+            }
+            tracking.is_exception = false;
+        }
+        let traced = Command::Traced(Box::new(script));
+        let (reply, trace) = Trace::split(self.alone(batch.start, traced, output).await?);
+        let trace = trace.unwrap_or(Trace { unread: BTreeSet::new(), unchanged: keys });
+        self.shared.trackers.has_not_written(id, spared.intersection(&trace.unchanged));
+        self.shared.trackers.has_not_read(id, noted.intersection(&trace.unread));
+        chores::trim_tracked(&self.shared, &self.caller.login.policy);
+        Ok(reply)
     }
 
     /// A command was answered with an error.
@@ -146,20 +190,6 @@ impl Connection {
                 .trackers
                 .write_failed(self.caller.entry.id, found.spec().keys_of(words).cloned().collect());
         }
-    }
-}
-
-/// Whether a command changes each of its keys unless it fails. Only such changes can be kept from who makes them.
-fn surely_changes(found: Resolved, words: &[Bytes]) -> bool {
-    let is_condition = |word: &Bytes| {
-        ["NX", "XX", "EXAT", "PXAT"].iter().any(|it| word.eq_ignore_ascii_case(it.as_bytes()))
-    };
-    match found.command.name {
-        "set" => !words.iter().skip(3).any(is_condition),
-        "setex" | "psetex" | "getset" | "mset" | "incr" | "decr" | "lpush" | "rpush" | "hset" => {
-            true
-        }
-        _ => false,
     }
 }
 
