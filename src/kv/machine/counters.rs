@@ -22,7 +22,7 @@ impl Machine {
         let text = after.to_string();
         self.check_size(text.len() as u64)?;
         self.put(rows, slot, held.as_ref().map_or(Life::Endless, Life::of), text.as_bytes());
-        self.journal.changed(Class::String, "incrby", key);
+        self.notes.changed(Class::String, "incrby", key);
         Ok(Reply::Integer(after))
     }
 
@@ -39,7 +39,7 @@ impl Machine {
         let text = sum(before, by).map_err(SumError::to_reply)?;
         self.check_size(text.len() as u64)?;
         self.put(rows, slot, held.as_ref().map_or(Life::Endless, Life::of), text.as_bytes());
-        self.journal.changed(Class::String, "incrbyfloat", key);
+        self.notes.changed(Class::String, "incrbyfloat", key);
         Ok(Reply::text(text))
     }
 }

@@ -120,7 +120,7 @@ impl Machine {
         }
         self.change_watched(rows, Some(database));
         self.bells.all_changed();
-        self.journal.all_changed();
+        self.notes.all_changed();
         let mut removed = 0;
         for bucket in (0..crate::limits::BUCKETS).map(Bucket) {
             let count = self.keys_of(bucket, database);

@@ -2,7 +2,7 @@
 //! when something else looks at the rows or the entry is over. So a thousand pushes to a list write its
 //! last node once.
 
-use super::journal::{Journal, Presence};
+use super::notes::{Notes, Presence};
 use super::slot::{Life, Slot};
 use super::state::Machine;
 use crate::controls::{Control, active};
@@ -34,14 +34,14 @@ pub(super) struct Desk {
 
 impl Desk {
     /// Notes the events of the last command, and which keys came and went with them.
-    pub(super) fn tell(&mut self, journal: &Journal) {
+    pub(super) fn tell(&mut self, notes: &Notes) {
         for (row, class, event) in self.events.drain(..) {
             let Some((slot, entry)) = self.keys.get_mut(&row) else { continue };
             let is_there = entry.value().is_some();
-            journal.written(slot.key(), slot.presence, is_there);
-            journal.changed(class, event, slot.key());
+            notes.written(slot.key(), slot.presence, is_there);
+            notes.changed(class, event, slot.key());
             if !is_there && event != "del" {
-                journal.event(Class::Generic, "del", slot.key());
+                notes.event(Class::Generic, "del", slot.key());
             }
             slot.presence = if is_there { Presence::There } else { Presence::Absent };
         }

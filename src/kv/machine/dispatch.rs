@@ -118,7 +118,7 @@ impl Machine {
     fn run_on_desk(&mut self, rows: &mut impl Rows, words: &Words) -> Answer {
         let mut desk = std::mem::take(&mut self.desk);
         let answer = self.run_words(rows, &mut desk, words, self.meta.time, &self.budget, None);
-        desk.tell(&self.journal);
+        desk.tell(&self.notes);
         desk.bytes += words.bytes();
         let is_full = self.budget.level() >= 4 && desk.bytes > DESK_BYTES_MAX;
         self.desk = desk;

@@ -124,12 +124,12 @@ impl<R: Rows> Keys for Draft<'_, R> {
             self.desk.put(row.clone(), slot, entry);
         }
         let (_, entry) = self.desk.keys.get_mut(&row).expect("it is there by now");
-        let journal = &self.machine.journal;
+        let notes = &self.machine.notes;
         if self.lookups > 0 {
             self.lookups -= 1;
-            journal.looked(key, entry.value().is_some());
+            notes.looked(key, entry.value().is_some());
         }
-        self.ground.row = journal.is_on().then_some(row);
+        self.ground.row = notes.is_on().then_some(row);
         Ok((entry, &self.ground))
     }
 

@@ -32,7 +32,7 @@ impl Machine {
             self.keep(rows, slot, life, &held)?;
         }
         if met {
-            self.journal.changed(Class::Generic, life.event(), key);
+            self.notes.changed(Class::Generic, life.event(), key);
         }
         Ok(Reply::flag(met))
     }
@@ -42,7 +42,7 @@ impl Machine {
         let held = slot.live.take().filter(|held| held.deadline.is_some());
         if let Some(held) = &held {
             self.keep(rows, slot, Life::Endless, held)?;
-            self.journal.changed(Class::Generic, "persist", key);
+            self.notes.changed(Class::Generic, "persist", key);
         }
         Ok(Reply::flag(held.is_some()))
     }

@@ -91,7 +91,7 @@ impl<R: Rows> Keeper for Reading<'_, R> {
 
 impl Machine {
     fn note(&self, call: &Call<'_>) {
-        self.journal.called(call);
+        self.notes.called(call);
         if let Some(trace) = &mut *self.trace.borrow_mut() {
             trace.note(call);
         }

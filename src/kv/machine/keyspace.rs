@@ -27,7 +27,7 @@ impl Machine {
             let slot = self.find(rows, key)?;
             if slot.live.is_some() {
                 removed += 1;
-                self.journal.changed(Class::Generic, "del", key);
+                self.notes.changed(Class::Generic, "del", key);
             }
             self.remove(rows, slot);
         }
@@ -82,8 +82,8 @@ impl Machine {
                 let is_move = split(from).0 != split(to).0;
                 let events =
                     if is_move { ["move_from", "move_to"] } else { ["rename_from", "rename_to"] };
-                self.journal.changed(Class::Generic, events[0], from);
-                self.journal.changed(Class::Generic, events[1], to);
+                self.notes.changed(Class::Generic, events[0], from);
+                self.notes.changed(Class::Generic, events[1], to);
             }
             free
         };
@@ -109,7 +109,7 @@ impl Machine {
         let held = self.copied(rows, held, source.bucket(), target.bucket())?;
         self.abandon_tree(rows, &target);
         self.keep(rows, target, Life::of(&held), &held)?;
-        self.journal.changed(Class::Generic, "copy_to", to);
+        self.notes.changed(Class::Generic, "copy_to", to);
         Ok(Reply::flag(true))
     }
 

@@ -13,7 +13,7 @@
 //! | `texts` | long strings, in parts |
 //! | `watches` | keys that clients watch until their EXEC |
 //! | `bells`, `rehearsal` | keys at which clients wait for something to take, and whether it would find some |
-//! | `journal` | key events, changed keys and counts, for those who listen |
+//! | `notes` | key events, changed keys and counts, for those who listen |
 //! | `scripts`, `keepers` | scripts that are known by their names, and how one runs and sees keys |
 //! | `libraries` | libraries of functions |
 //! | `databases` | keys of databases 1 to 15, counted |
@@ -42,7 +42,6 @@ mod dispatch;
 mod draft;
 mod expiry;
 mod fault;
-mod journal;
 mod keepers;
 mod keyspace;
 mod layout;
@@ -52,6 +51,7 @@ mod libraries;
 mod marks;
 mod meta;
 mod moves;
+mod notes;
 mod page;
 mod rehearsal;
 mod saving;

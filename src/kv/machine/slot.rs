@@ -3,9 +3,9 @@
 
 use super::buckets::Ownership;
 use super::fault::{DamagedRow, Fault};
-use super::journal::Presence;
 use super::layout::{Held, begin_value, data_key, earlier};
 use super::marks::What;
+use super::notes::Presence;
 use super::state::Machine;
 use crate::ids::{Bucket, Epoch};
 use crate::kv::command::Deadline;
@@ -110,7 +110,7 @@ impl Machine {
     /// Finds a key for a read, which counts as a hit or a miss.
     pub(super) fn look_up(&self, rows: &impl Rows, key: &[u8]) -> Result<Slot, Fault> {
         let slot = self.find(rows, key)?;
-        self.journal.looked(key, slot.live.is_some());
+        self.notes.looked(key, slot.live.is_some());
         Ok(slot)
     }
 
@@ -282,7 +282,7 @@ impl Machine {
 
     /// Counts the change and moves the key in the index of deadlines.
     fn account(&mut self, rows: &mut impl Rows, slot: &Slot, after: Option<Stored>) {
-        self.journal.written(slot.key(), slot.presence, after.is_some());
+        self.notes.written(slot.key(), slot.presence, after.is_some());
         let bytes = |stored: Stored| slot.key_bytes + stored.value_bytes;
         self.count(rows, slot.bucket, &slot.row, slot.stored.map(bytes), after.map(bytes));
         let deadline = after.and_then(|stored| stored.deadline);
@@ -347,7 +347,7 @@ impl Machine {
             let before = key_bytes + stored.value_bytes;
             // Of a bucket that is coming, the source tells.
             if self.buckets.served(bucket).is_ok() {
-                self.journal.expired(data_key(&data_row)?);
+                self.notes.expired(data_key(&data_row)?);
             }
             self.count(rows, bucket, &data_row, Some(before), None);
             self.abandon(rows, bucket, stored.tree);

@@ -7,11 +7,11 @@ use super::budget::Budget;
 use super::databases::Databases;
 use super::desk::Desk;
 use super::fault::{Answer, ApplyError, Fault, OpenError};
-use super::journal::Journal;
 use super::layout::{Layout, due_deadline};
 use super::ledger::MoveLedger;
 use super::libraries::Functions;
 use super::meta::Meta;
+use super::notes::Notes;
 use super::scripts::Scripts;
 use super::trees::{PER_ENTRY, PER_TICK, Trees};
 use super::watches::Watches;
@@ -114,7 +114,7 @@ pub struct Machine {
     pub(super) functions: Functions,
     pub(super) databases: Databases,
     pub(super) bells: Bells,
-    pub(super) journal: Journal,
+    pub(super) notes: Notes,
     /// Of the script that runs, if its client wants one.
     pub(super) trace: RefCell<Option<Trace>>,
     /// Collections that the present entry has changed.
@@ -213,7 +213,7 @@ impl Machine {
             functions: Functions::default(),
             databases: Databases::default(),
             bells: Bells::default(),
-            journal: Journal::default(),
+            notes: Notes::default(),
             trace: RefCell::default(),
             desk: Desk::default(),
             next_due: None,
@@ -348,12 +348,12 @@ impl Machine {
 
     /// From now on this is noted of what happens to keys.
     pub fn set_interest(&mut self, interest: Interest) {
-        self.journal.interest = interest;
+        self.notes.interest = interest;
     }
 
     /// What was noted since this was asked last.
     pub fn take_notices(&mut self) -> Notices {
-        self.journal.take()
+        self.notes.take()
     }
 
     /// Answers a command that is no write. `now` is the time by which the rest of a key's life is told;

@@ -59,9 +59,9 @@ impl Machine {
                 _ => given,
             };
             self.put(rows, slot, life, value);
-            self.journal.changed(Class::String, "set", key);
+            self.notes.changed(Class::String, "set", key);
             if given != Life::Endless {
-                self.journal.event(Class::Generic, given.event(), key);
+                self.notes.event(Class::Generic, given.event(), key);
             }
         }
         Ok(match (get, met) {
@@ -81,7 +81,7 @@ impl Machine {
         for (key, value) in pairs {
             let slot = self.find(rows, key)?;
             self.put(rows, slot, Life::Endless, value);
-            self.journal.changed(Class::String, "set", key);
+            self.notes.changed(Class::String, "set", key);
         }
         Ok(Reply::Ok)
     }
@@ -101,7 +101,7 @@ impl Machine {
         }
         for (key, slot, value) in slots {
             self.put(rows, slot, Life::Endless, value);
-            self.journal.changed(Class::String, "set", key);
+            self.notes.changed(Class::String, "set", key);
         }
         Ok(Reply::flag(true))
     }
@@ -118,7 +118,7 @@ impl Machine {
         self.budget.check_reply(before.as_ref().map_or(0, |held| held.value.len()))?;
         self.remove(rows, slot);
         if before.is_some() {
-            self.journal.changed(Class::Generic, "del", key);
+            self.notes.changed(Class::Generic, "del", key);
         }
         Ok(bulk_or_nil(before))
     }
@@ -142,7 +142,7 @@ impl Machine {
             let mut slot = self.find(rows, key)?;
             if let Some(stored) = slot.live.take() {
                 self.keep(rows, slot, life, &stored)?;
-                self.journal.changed(Class::Generic, life.event(), key);
+                self.notes.changed(Class::Generic, life.event(), key);
             }
         }
         Ok(Reply::Bulk(held.value))
@@ -162,7 +162,7 @@ impl Machine {
         if let Some(before) = self.long_length(&slot)? {
             self.check_size((before + value.len()) as u64)?;
             self.change_long(rows, slot, before, value)?;
-            self.journal.changed(Class::String, "append", key);
+            self.notes.changed(Class::String, "append", key);
             return Ok(length(before + value.len()));
         }
         let mut slot = self.find_text(rows, key)?;
@@ -172,7 +172,7 @@ impl Machine {
         let after = before.len() + value.len();
         self.check_size(after as u64)?;
         self.put_parts(rows, slot, life, &[&before, value]);
-        self.journal.changed(Class::String, "append", key);
+        self.notes.changed(Class::String, "append", key);
         Ok(length(after))
     }
 
@@ -202,7 +202,7 @@ impl Machine {
             let end = offset.saturating_add(value.len() as u64).max(before as u64);
             self.check_size(end)?;
             self.change_long(rows, slot, offset as usize, value)?;
-            self.journal.changed(Class::String, "setrange", key);
+            self.notes.changed(Class::String, "setrange", key);
             return Ok(length(end as usize));
         }
         let mut slot = self.find_text(rows, key)?;
@@ -220,7 +220,7 @@ impl Machine {
         let gap = vec![0; offset - head.len()];
         let tail = before.get(end..).unwrap_or_default();
         self.put_parts(rows, slot, life, &[head, &gap, value, tail]);
-        self.journal.changed(Class::String, "setrange", key);
+        self.notes.changed(Class::String, "setrange", key);
         Ok(length(end.max(before.len())))
     }
 }

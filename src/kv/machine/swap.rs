@@ -34,7 +34,7 @@ impl Machine {
             self.exchange(rows, one, of_other)?;
             self.exchange(rows, other, of_one)?;
         }
-        self.journal.all_changed();
+        self.notes.all_changed();
         Ok(Reply::Ok)
     }
 

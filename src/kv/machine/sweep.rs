@@ -46,7 +46,7 @@ impl Machine {
         });
         self.next_due = next.transpose()?;
         if self.next_due.is_some_and(|next| next <= time) {
-            self.journal.sweep_cut();
+            self.notes.sweep_cut();
         }
         self.swept = self.next_due.map_or(time, |next| next.min(time));
         let share = FIELDS_PER_ENTRY / due.len().max(1) as u64;
@@ -92,7 +92,7 @@ impl Machine {
         let mut hash = held.collection()?.ok_or(DAMAGED)?;
         let (nodes, time) = (&self.parts(&*rows, bucket), self.meta.time);
         let count = Fields { held: &mut hash, nodes, time }.purge(most).map_err(|_| DAMAGED)?;
-        self.journal.fields_expired(key, count, hash.is_there());
+        self.notes.fields_expired(key, count, hash.is_there());
         let left = hash.first_expiry().filter(|first| *first <= time);
         self.write_entry(rows, slot, Entry::new(Value::Collection(Box::new(hash)), held.deadline));
         // Their due row may be the one that has just gone.

@@ -20,13 +20,13 @@ pub(super) enum Presence {
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
-pub(super) struct Journal {
+pub(super) struct Notes {
     pub(super) interest: Interest,
     notices: RefCell<Notices>,
     bytes: Cell<usize>,
 }
 
-impl Journal {
+impl Notes {
     /// Whether anything but counts is noted.
     pub(super) fn is_on(&self) -> bool {
         self.interest != Interest::default()
