@@ -57,7 +57,11 @@ impl Connection {
                 Reply::Ok
             }
             // Within a transaction, whose commands have one reply each.
-            ConnectionCommand::Listen(topic, names) => self.listen(topic, names).pop()?,
+            ConnectionCommand::Listen(topic, names) => {
+                // Rights may have changed since EXEC judged them.
+                self.revision = None;
+                self.listen(topic, names).pop()?
+            }
             ConnectionCommand::Leave(topic, names) => self.leave(topic, names).pop()?,
             ConnectionCommand::Exec | ConnectionCommand::Watch(_) => {
                 unreachable!("they are answered in another way")

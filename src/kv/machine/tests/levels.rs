@@ -1,8 +1,8 @@
 //! What a feature level changes, entries of the one before do not.
 
 use super::{Replica, b, bulk, error, parsed, words};
-use crate::kv::Reply;
 use crate::kv::functions::{FunctionCommand, Policy};
+use crate::kv::{Command, Reply};
 use crate::rdb;
 
 #[test]
@@ -36,7 +36,7 @@ fn the_libraries_of_a_dump_share_their_steps() {
         )));
     }
     let dump = rdb::sealed(writer.bytes, rdb::VERSION_OF_FUNCTIONS).into();
-    let restore = FunctionCommand::Restore(dump, Policy::Append).into();
+    let restore = Command::from(FunctionCommand::Restore(dump, Policy::Append));
     assert!(error(&replica.run_at(8, &restore)).contains("too long together"));
     assert_eq!(replica.run_at(7, &restore), Reply::Ok);
 }
