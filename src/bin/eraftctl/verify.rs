@@ -87,7 +87,7 @@ pub(crate) async fn run(reach: &Reach, only: Option<GroupId>) -> Result<Answer, 
         let Some(found) = wait(reach, &addresses, (*group, name), info).await else {
             let why = "the config group is compared once all its nodes run a newer program";
             if only.is_some() {
-                return refused(reach, why);
+                return refused(reach, &why);
             }
             say(why);
             continue;
