@@ -5,6 +5,7 @@
 //! own origin: other pages could send that only after a preflight, which is never granted (CSRF).
 
 use super::answer::Refusal;
+use super::attempts::Attempts;
 use crate::shard::Author;
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
@@ -12,6 +13,7 @@ use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderName, ORIGIN};
 use hyper::http::uri::Authority;
 use hyper::{HeaderMap, StatusCode};
 use std::net::IpAddr;
+use std::time::Instant;
 use subtle::ConstantTimeEq;
 
 /// How a port lets people in.
@@ -39,7 +41,12 @@ pub(super) struct Visitor {
 }
 
 impl Door {
-    pub(super) fn admit(&self, headers: &HeaderMap, from: IpAddr) -> Result<Visitor, Refusal> {
+    pub(super) fn admit(
+        &self,
+        headers: &HeaderMap,
+        from: IpAddr,
+        attempts: &Attempts,
+    ) -> Result<Visitor, Refusal> {
         let read_only = match self {
             Self::Loopback { .. } if !is_local(headers, from) => {
                 return Err(Refusal::forbidden(
@@ -51,11 +58,20 @@ impl Door {
             Self::Loopback { changes: false } => {
                 Some("this port changes nothing unless the node is started with --http-changes")
             }
+            // The right password too, or the answer would tell it from the wrong ones.
+            Self::Login { .. } if attempts.are_spent(from, Instant::now()) => {
+                let why = "too many wrong passwords from this address; try again in some seconds";
+                return Err(Refusal::new(StatusCode::TOO_MANY_REQUESTS, why));
+            }
             Self::Login { admin, .. } if logs_in(headers, "admin", admin.as_deref()) => None,
             Self::Login { viewer, .. } if logs_in(headers, "viewer", viewer.as_deref()) => {
                 Some("a viewer changes nothing; log in as admin")
             }
             Self::Login { .. } => {
+                // A browser first asks without any.
+                if headers.contains_key(AUTHORIZATION) {
+                    attempts.fail(from, Instant::now());
+                }
                 return Err(Refusal::new(StatusCode::UNAUTHORIZED, "log in as admin or viewer"));
             }
         };
@@ -131,15 +147,19 @@ mod tests {
     }
 
     #[test]
-    fn a_password_is_good_for_its_own_user() {
+    fn a_password_is_good_for_its_own_user_and_not_after_many_wrong_ones() {
         let door = Door::Login { admin: None, viewer: Some("pass:word".into()) };
+        let (from, attempts) = ([127, 0, 0, 1].into(), Attempts::default());
         let admit = |login: &str| {
             let value = format!("Basic {}", BASE64_STANDARD.encode(login));
-            door.admit(&headers(&[("authorization", &value)]), [127, 0, 0, 1].into())
+            door.admit(&headers(&[("authorization", &value)]), from, &attempts)
         };
+        assert!((0..100).all(|_| door.admit(&headers(&[]), from, &attempts).is_err()));
         assert!(admit("viewer:pass:word").unwrap().author().is_err());
         for login in ["admin:", "admin:pass:word", "viewer:pass", ""] {
             assert!(admit(login).is_err(), "{login}");
         }
+        assert!((0..100).all(|_| admit("viewer:guess").is_err()));
+        assert_eq!(admit("viewer:pass:word").err().unwrap().0, StatusCode::TOO_MANY_REQUESTS);
     }
 }

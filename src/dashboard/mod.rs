@@ -10,6 +10,7 @@
 //! while nobody looks, nobody is asked. It runs on a thread of its own. The files in `page` are sent as they are.
 
 mod answer;
+mod attempts;
 mod change;
 mod door;
 mod events;

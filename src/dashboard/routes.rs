@@ -1,7 +1,8 @@
 //! Which path answers what.
 
 use super::answer::{Answer, Refusal, document, respond};
-use super::door::{Door, check_origin};
+use super::attempts::Attempts;
+use super::door::{Door, Visitor, check_origin};
 use super::local::Local;
 use super::survey::Survey;
 use super::{change, events, overview, summary};
@@ -15,7 +16,6 @@ use bytes::Bytes;
 use hyper::header::{ALLOW, HeaderValue};
 use hyper::{Method, Request, StatusCode, Uri};
 use serde_json::json;
-use std::net::IpAddr;
 use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -60,12 +60,17 @@ impl Dashboard {
     /// What a port serves of it.
     #[must_use]
     pub fn behind(&self, door: Door) -> Site {
-        let (runtime, shared) = (self.runtime.clone(), Arc::new((self.clone(), door)));
+        let runtime = self.runtime.clone();
+        let shared = Arc::new((self.clone(), door, Attempts::default()));
         Arc::new(move |request, from| {
             let shared = shared.clone();
             runtime.spawn(async move {
-                let (dashboard, door) = &*shared;
-                dashboard.answer(door, &request, from).await.unwrap_or_else(Refusal::response)
+                let (dashboard, door, attempts) = &*shared;
+                let answer = async {
+                    let visitor = door.admit(request.headers(), from, attempts)?;
+                    dashboard.answer(visitor, &request).await
+                };
+                answer.await.unwrap_or_else(Refusal::response)
             })
         })
     }
@@ -79,8 +84,7 @@ impl Dashboard {
         led.map(|group| (GroupId(group.id), group.commit, group.bytes)).collect()
     }
 
-    async fn answer(&self, door: &Door, request: &Request<Bytes>, from: IpAddr) -> Answer {
-        let visitor = door.admit(request.headers(), from)?;
+    async fn answer(&self, visitor: Visitor, request: &Request<Bytes>) -> Answer {
         let path = request.uri().path();
         match (matches!(path, "/api/v1/plan" | "/api/v1/change"), request.method()) {
             (true, &Method::POST) => check_origin(request.headers())?,

@@ -16,7 +16,7 @@ use std::time::Duration;
 /// Above the plain port by this much is the cluster port, unless another is given.
 pub(crate) const CLUSTER_PORT_ABOVE: u16 = 1000;
 
-/// Nothing limits how often a password of the dashboard is tried, so it has to be long.
+/// Attempts at a password of the dashboard are limited only for each address, so it has to be long.
 const PASSWORD_CHARS_MIN: usize = 12;
 
 /// Where the cluster port is, given or not.
