@@ -98,6 +98,8 @@ pub(super) struct Progress {
     pub(super) relay: Option<Relay>,
     /// Ticks for which it is not to be served by a secretary.
     pub(super) direct_ticks: u32,
+    /// When it was last taken back from a secretary, the report was only late.
+    pub(super) is_far: bool,
     /// Sessions up to this one were not about it, or about what it was before it was admitted anew.
     pub(super) sessions_before: u64,
 }
@@ -124,6 +126,7 @@ impl Progress {
             bound_round: 0,
             relay: None,
             direct_ticks: 0,
+            is_far: false,
             sessions_before: 0,
         }
     }

@@ -195,6 +195,23 @@ impl Raft {
         Ok(())
     }
 
+    /// Answers the peers that wait for an index without a round, if the lease holds at `now`. That time must
+    /// have been read after their questions came: nobody else led then, so this commit index is new enough.
+    pub fn answer_by_lease(&mut self, now: u64) {
+        let is_peer = |reader: &Reader| matches!(reader, Reader::There(..));
+        if !self.leader_mut().is_some_and(|leader| leader.reads.waiting.iter().any(is_peer)) {
+            return;
+        }
+        let (Ok(read), Some(leader)) = (self.lease_read(now), self.leader_mut()) else {
+            return;
+        };
+        let peers: Vec<_> = leader.reads.waiting.extract_if(.., |one| is_peer(one)).collect();
+        leader.reads.count -= peers.len();
+        for reader in peers {
+            self.answer_reader(reader, read.index);
+        }
+    }
+
     /// The leader has answered a question.
     pub(super) fn handle_read_index_response(
         &mut self,

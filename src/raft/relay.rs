@@ -149,6 +149,7 @@ impl Raft {
             }
             // What is on its disk stays true when it is dealt anew; a refusal may be overtaken.
             let counts = answer.session > peer.sessions_before && answer.reject.is_none();
+            peer.is_far |= counts && peer.direct_ticks > 0;
             if is_current || counts {
                 self.append_answered(answer.from, answer.index, answer.reject);
             }

@@ -20,6 +20,8 @@ use crate::limits::RELAY_TARGETS_MAX;
 
 /// Peers for which a secretary is worth its while: for a single one it would save nothing.
 const SERVED_MIN: usize = 2;
+/// Who is known to be far, or behind a full link, has so many times `Config::relay_ticks`.
+const FAR: u32 = 3;
 
 /// By whom a peer is served, as far as entries are concerned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,6 +41,8 @@ pub(super) struct Desk {
     number: u64,
     /// The oldest question that it has not answered, and for how many ticks.
     open: Option<(u64, u32)>,
+    /// Ticks since its last report.
+    silent_ticks: u32,
 }
 
 /// All of a leader's secretaries, in order.
@@ -55,7 +59,7 @@ impl Desk {
     /// One whose messages are numbered on from there: it may have been employed before in this term, and
     /// what it still reports on that must not pass for an answer to a newer question.
     fn new(id: NodeId, number: u64) -> Self {
-        Self { id, present: false, number, open: None }
+        Self { id, present: false, number, open: None, silent_ticks: 0 }
     }
 
     /// The number of its next message.
@@ -76,10 +80,22 @@ impl Desk {
         if number > self.number {
             return false;
         }
+        self.silent_ticks = 0;
         if self.open.take_if(|open| open.0 <= number).is_some() {
             self.present = true;
         }
         true
+    }
+
+    /// A tick passed. Answers whether a question is open for too long; while it reports on entries, the
+    /// question may only wait behind more of them.
+    fn tick(&mut self, config: &Config) -> bool {
+        self.silent_ticks = self.silent_ticks.saturating_add(1);
+        let Some((_, ticks)) = &mut self.open else {
+            return false;
+        };
+        *ticks += 1;
+        *ticks > patience(config, self.present && self.silent_ticks <= config.relay_ticks)
     }
 }
 
@@ -138,11 +154,8 @@ impl Leader {
         }
         let mut lost = Vec::new();
         for desk in &mut self.staff.desks {
-            if let Some((_, ticks)) = &mut desk.open {
-                *ticks += 1;
-                if *ticks > config.relay_ticks {
-                    lost.push(desk.id);
-                }
+            if desk.tick(config) {
+                lost.push(desk.id);
             }
         }
         for id in lost {
@@ -208,11 +221,15 @@ impl Progress {
             return;
         };
         relay.waiting_ticks = if busy { relay.waiting_ticks + 1 } else { 0 };
-        if relay.waiting_ticks > config.relay_ticks {
+        if relay.waiting_ticks > patience(config, self.is_far) {
             self.become_probe();
-            self.direct_ticks = config.election_ticks;
+            (self.direct_ticks, self.is_far) = (config.election_ticks, false);
         }
     }
+}
+
+fn patience(config: &Config, is_far: bool) -> u32 {
+    config.relay_ticks.saturating_mul(if is_far { FAR } else { 1 })
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! Tests of `staff.rs`.
 
 use super::super::entry::Membership;
+use super::super::message::RelayAnswer;
 use super::super::replica::Raft;
 use super::super::restore::Restored;
 use super::super::role::RoleState;
@@ -130,6 +131,40 @@ fn a_silent_peer_is_taken_back_alone_and_for_a_while() {
     }
     leader.deal(&config);
     assert_eq!(served(leader), [4, 0]);
+}
+
+#[test]
+fn a_peer_whose_report_was_only_late_has_more_time_until_one_is_lost() {
+    let (mut raft, config) = leader(5, 1);
+    let ticks_until_taken_back = |is_reported| {
+        let leader = staffed(&mut raft);
+        leader.peers[0].accepted(Index(1), Index(0));
+        (0..config.election_ticks).for_each(|_| leader.tick_staff(&config));
+        leader.deal(&config);
+        let session = leader.peers[0].relay.expect("it is dealt").session;
+        leader.peers[0].inflights.add(Index(2), 1);
+        let ticks = (0..99).find(|_| {
+            leader.tick_staff(&config);
+            leader.peers[0].relay.is_none()
+        });
+        if is_reported {
+            let answer = RelayAnswer { from: NodeId(2), session, index: Index(1), reject: None };
+            raft.handle_relay_report(NodeId(101), 1, &[answer]).expect("a report");
+        }
+        ticks
+    };
+    let expected = [1, FAR, 1].map(|times| Some(times * config.relay_ticks));
+    assert_eq!([true, false, false].map(ticks_until_taken_back), expected);
+}
+
+#[test]
+fn a_secretary_that_reports_on_entries_has_more_time_for_a_question() {
+    let (mut raft, config) = leader(5, 1);
+    let desk = &mut staffed(&mut raft).staff.desks[0];
+    let entries = desk.next_number();
+    desk.ask();
+    let ticks = (0..99).find(|_| desk.answered(entries) && desk.tick(&config));
+    assert_eq!(ticks, Some(FAR * config.relay_ticks));
 }
 
 #[test]

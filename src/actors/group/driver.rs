@@ -576,6 +576,9 @@ impl Driver {
                 Err(_) => out.rejected += 1,
             }
         }
+        if !self.neighbours.own_disk_is_slow() {
+            self.raft.answer_by_lease(now.0);
+        }
     }
 
     fn take(&mut self, from: ReplyTo, units: Vec<Unit>, now: MonoMillis, out: &mut Effects) {

@@ -141,6 +141,7 @@ impl Chaos {
             return;
         };
         let commit = self.cluster.checker.commit;
+        self.cluster.raft(id.0).answer_by_lease(now);
         // The clock was read a while before it is acted upon.
         let late = u64::from(self.random.below(30));
         if let Ok(read) = self.cluster.raft(id.0).lease_read(now.saturating_sub(late)) {

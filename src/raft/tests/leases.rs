@@ -58,6 +58,20 @@ fn heartbeats_renew_a_lease_and_silence_ends_it() {
 }
 
 #[test]
+fn a_peer_is_told_its_index_without_a_round_while_the_lease_holds() {
+    for (later, is_told) in [(0, true), (80, false)] {
+        let mut clock = Clock::new();
+        clock.run(4);
+        let leader = clock.cluster.raft(1);
+        let (term, body) = (leader.term(), MessageBody::ReadIndex { id: 7 });
+        leader.step(Message { from: n(2), to: n(1), term, body }).expect("a member asks");
+        leader.answer_by_lease(clock.now + later);
+        let answer = MessageBody::ReadIndexResponse { id: 7, index: Some(Index(1)) };
+        assert_eq!(leader.ready().messages.iter().any(|one| one.body == answer), is_told);
+    }
+}
+
+#[test]
 fn only_those_who_give_the_promise_count_for_a_lease() {
     let mut clock = Clock::new();
     let lease = clock.cluster.raft(2).config.lease.take();
