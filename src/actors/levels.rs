@@ -1,11 +1,13 @@
 //! Raising the feature level (`shard::LEVEL_NEWEST`): by who leads the config group, and only while every
-//! node of the table is connected and says that it understands.
+//! node of the table is connected and says that it understands. A drained node, such as a helper, may be
+//! away: nothing waits for it, and with an older program it is not let in again.
 
 use crate::actors::config;
 use crate::actors::router::Router;
 use crate::actors::shared::Shared;
 use crate::ids::{GroupId, NodeId};
 use crate::shard::{Author, ConfigCommand, ConfigReply, ConfigRequest, LEVEL_NEWEST, protocol_of};
+use std::collections::BTreeSet;
 
 /// Nodes that are named as the reason for a no; of more, the number is told.
 const NAMED_MAX: usize = 8;
@@ -36,7 +38,8 @@ pub(super) async fn raise(
         return Ok((from, from));
     }
     let others = routing.table().nodes.keys().copied().filter(|node| *node != shared.node);
-    obstacle(LEVEL_NEWEST, others.map(|node| (node, shared.peers.protocol(node))))?;
+    let others = others.map(|node| (node, shared.peers.protocol(node)));
+    obstacle(LEVEL_NEWEST, others, &routing.table().draining)?;
     if dry_run {
         return Ok((from, LEVEL_NEWEST));
     }
@@ -48,10 +51,15 @@ pub(super) async fn raise(
 }
 
 /// Names the nodes that do not understand `level`, by the protocol that is spoken with each.
-fn obstacle(level: u32, nodes: impl Iterator<Item = (NodeId, Option<u16>)>) -> Result<(), String> {
+fn obstacle(
+    level: u32,
+    nodes: impl Iterator<Item = (NodeId, Option<u16>)>,
+    drained: &BTreeSet<NodeId>,
+) -> Result<(), String> {
     let (mut absent, mut older) = (Vec::new(), Vec::new());
     for (node, protocol) in nodes {
         match protocol {
+            None if drained.contains(&node) => {}
             None => absent.push(node.to_string()),
             Some(spoken) if spoken < protocol_of(level) => older.push(node.to_string()),
             Some(_) => {}
@@ -87,10 +95,12 @@ mod tests {
     #[test]
     fn every_node_must_be_there_and_understand() {
         let asked = |protocols: &[Option<u16>]| {
-            obstacle(2, (1..).map(NodeId).zip(protocols.iter().copied()))
+            obstacle(2, (1..).map(NodeId).zip(protocols.iter().copied()), &[NodeId(1)].into())
         };
         assert_eq!(asked(&[]), Ok(()));
         assert_eq!(asked(&[Some(5), Some(6)]), Ok(()));
+        assert_eq!(asked(&[None, Some(5)]), Ok(()), "who is drained may be away");
+        assert!(asked(&[Some(4)]).is_err(), "but not there and older");
         let why = asked(&[Some(5), Some(4), None]).unwrap_err();
         assert!(why.contains("start n2 with") && why.contains("n3 must be connected"), "{why}");
         let why = asked(&[Some(4); 20]).unwrap_err();

@@ -140,7 +140,6 @@ pub(crate) mod tests {
     use super::*;
     use crate::ids::{ClusterId, GroupId, Incarnation, Index, TableVersion, Term};
     use crate::report::said::Endpoint;
-    use crate::time::UnixMillis;
 
     fn replica(role: &str, term: u64, applied: u64, commit: u64, keys: u64) -> GroupStatus {
         GroupStatus {
@@ -162,23 +161,11 @@ pub(crate) mod tests {
             program: "0.1.0".into(),
             pid: 100 + node,
             uptime_seconds: 5,
-            clock: UnixMillis(0),
             addresses: ["q:1", "r:1", "c:1", "h:1"].map(Into::into),
-            zone: None,
             table: TableVersion(1),
             memory_bytes: 1 << 20,
-            disk_bytes: 0,
-            disk_free_bytes: 0,
-            disk_low: false,
-            disk_slow: false,
-            lease_reads: false,
-            lease_reads_served: 0,
-            groups_awake: 0,
-            connected: Vec::new(),
-            troubles: Vec::new(),
             groups: vec![group],
-            secretary_of: Vec::new(),
-            moves: Vec::new(),
+            ..NodeStatus::default()
         }
     }
 

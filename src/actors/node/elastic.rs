@@ -2,12 +2,12 @@
 //! itself.
 
 use super::admin::Admin;
-use super::jobs::{Load, held};
+use super::jobs::{Load, drain, held};
 use crate::actors::config;
 use crate::actors::router::Router;
 use crate::actors::shared::Shared;
 use crate::dashboard::Dashboard;
-use crate::ids::{GroupId, TableVersion};
+use crate::ids::GroupId;
 use crate::shard::{Author, ConfigCommand, ConfigRefusal, ConfigReply};
 use crate::store::home::free_bytes;
 use std::collections::BTreeMap;
@@ -34,19 +34,13 @@ pub(super) async fn help(admin: Arc<Admin>, router: Router, dashboard: Dashboard
             continue;
         };
         let table = routing.table();
-        let before = held(table, node);
         let watch = watch.get_or_insert_with(|| Watch {
-            load: Load::resume(&before),
+            load: Load::resume(&held(table, node)),
             commits: BTreeMap::new(),
             since: Instant::now(),
         });
-        let jobs = watch.load.choose(table, node);
-        if jobs != before || !table.draining.contains(&node) {
-            let help = ConfigCommand::Help { node, jobs };
-            // Until the cluster knows of helpers, it must at least not be given a vote.
-            let is_early = table.feature_level < help.level() && !table.draining.contains(&node);
-            let trouble =
-                change(shared, &router, if is_early { drain(shared) } else { help }).await.err();
+        if let Some(wish) = watch.load.wish(table, node) {
+            let trouble = change(shared, &router, wish).await.err();
             if let Some(why) = trouble.as_ref().filter(|_| trouble != told) {
                 tracing::warn!("this helper cannot take up its work: {why}");
             }
@@ -87,13 +81,8 @@ impl Watch {
 /// Has this node drained, and returns when it holds nothing, or in time to stop within `notice`.
 pub(super) async fn leave(shared: &Shared, router: &Router, notice: Duration) {
     let emptied = async {
-        loop {
-            match config::change_newest(router, Author::Node(shared.node), drain(shared)).await {
-                Err(_) | Ok(ConfigReply::Refused(ConfigRefusal::Stale { .. })) => sleep(LOOK).await,
-                Ok(ConfigReply::Refused(refusal)) => return Err(refusal.to_string()),
-                Ok(_) => break,
-            }
-        }
+        let node = shared.node;
+        insist(|| config::change_newest(router, Author::Node(node), drain(node))).await?;
         while !shared.boards().is_empty() {
             sleep(LOOK).await;
         }
@@ -108,13 +97,43 @@ pub(super) async fn leave(shared: &Shared, router: &Router, notice: Duration) {
     }
 }
 
-fn drain(shared: &Shared) -> ConfigCommand {
-    ConfigCommand::DrainNode { node: shared.node, undo: false, planned_on: TableVersion(0) }
+/// Asks until the config group has decided: it may be electing, and others change the table too.
+async fn insist<F>(mut ask: impl FnMut() -> F) -> Result<(), String>
+where
+    F: Future<Output = Result<ConfigReply, String>>,
+{
+    loop {
+        match ask().await {
+            Err(_) | Ok(ConfigReply::Refused(ConfigRefusal::Stale { .. })) => sleep(LOOK).await,
+            Ok(ConfigReply::Refused(refusal)) => return Err(refusal.to_string()),
+            Ok(_) => return Ok(()),
+        }
+    }
 }
 
 async fn change(shared: &Shared, router: &Router, command: ConfigCommand) -> Result<(), String> {
     match config::change_newest(router, Author::Node(shared.node), command).await? {
         ConfigReply::Refused(refusal) => Err(refusal.to_string()),
         _ => Ok(()),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::{NodeId, TableVersion};
+
+    #[tokio::test]
+    async fn a_notice_outlasts_an_election_and_other_changes_but_not_a_refusal() {
+        let [planned_on, newest] = [1, 2].map(TableVersion);
+        let replies = [
+            Err("no leader".to_owned()),
+            Ok(ConfigReply::Refused(ConfigRefusal::Stale { planned_on, newest })),
+            Ok(ConfigReply::Changed(newest)),
+            Ok(ConfigReply::Refused(ConfigRefusal::UnknownNode(NodeId(9)))),
+        ];
+        let mut replies = replies.into_iter().map(std::future::ready);
+        assert_eq!(insist(|| replies.next().unwrap()).await, Ok(()));
+        assert!(insist(|| replies.next().unwrap()).await.unwrap_err().contains("n9"));
     }
 }

@@ -3,9 +3,9 @@
 //! It observes the groups that its own clients read most, as far as its disk allows. Of the others it is a secretary
 //! of those whose leaders send most, where one is lacking. A job is kept at a lower load than it is taken at.
 
-use crate::ids::{GroupId, NodeId};
+use crate::ids::{GroupId, NodeId, TableVersion};
 use crate::limits::HELPERS_MAX;
-use crate::shard::{GroupInfo, Helper, Table};
+use crate::shard::{ConfigCommand, GroupInfo, Helper, Table};
 use std::collections::BTreeMap;
 
 /// Batches of reads, or entries, per second from which on help is worth it.
@@ -54,6 +54,11 @@ pub(super) fn held(table: &Table, node: NodeId) -> Jobs {
     table.groups.iter().filter_map(|(group, info)| Some((*group, info.helps_as(node)?))).collect()
 }
 
+/// By which a node gives up its votes; whoever sends it names the version.
+pub(super) fn drain(node: NodeId) -> ConfigCommand {
+    ConfigCommand::DrainNode { node, undo: false, planned_on: TableVersion(0) }
+}
+
 impl Load {
     /// After a restart: what it did before is worth going on with for a while.
     pub(super) fn resume(jobs: &Jobs) -> Self {
@@ -68,8 +73,19 @@ impl Load {
         }
     }
 
+    /// What `node` has to ask of the config group, if anything.
+    pub(super) fn wish(&self, table: &Table, node: NodeId) -> Option<ConfigCommand> {
+        let (jobs, is_drained) = (self.choose(table, node), table.draining.contains(&node));
+        if is_drained && jobs == held(table, node) {
+            return None;
+        }
+        let help = ConfigCommand::Help { node, jobs };
+        // Until the cluster knows of helpers, it must at least not be given a vote.
+        Some(if table.feature_level < help.level() && !is_drained { drain(node) } else { help })
+    }
+
     /// What `node` should do.
-    pub(super) fn choose(&self, table: &Table, node: NodeId) -> Jobs {
+    fn choose(&self, table: &Table, node: NodeId) -> Jobs {
         let mut room = self.room;
         let fits = |group: &GroupId| {
             let left = room.checked_sub(self.sizes.get(group).copied().unwrap_or(0));
@@ -119,7 +135,7 @@ fn busiest(
 mod tests {
     use super::*;
     use crate::ids::{ClusterId, Incarnation};
-    use crate::shard::{ConfigCommand, ConfigRefusal, Founder, InitPlan, NodeInfo};
+    use crate::shard::{ConfigRefusal, Founder, InitPlan, LEVEL_NEWEST, NodeInfo};
 
     const GROUPS: [GroupId; 2] = [GroupId(1), GroupId(2)];
 
@@ -147,7 +163,7 @@ mod tests {
             replication: voters,
             limits: Default::default(),
         };
-        let table = Table::found(&plan).unwrap();
+        let table = Table { feature_level: LEVEL_NEWEST, ..Table::found(&plan).unwrap() };
         let add = |table: Table, id| {
             table.after(&ConfigCommand::AddNode { node: NodeId(id), info: info(id) }).unwrap()
         };
@@ -157,10 +173,29 @@ mod tests {
     /// The node chooses, and the table takes it.
     fn turn(table: &mut Table, load: &Load, node: u32) -> Vec<Helper> {
         let node = NodeId(node);
-        *table =
-            table.after(&ConfigCommand::Help { node, jobs: load.choose(table, node) }).unwrap();
+        if let Some(wish) = load.wish(table, node) {
+            *table = table.after(&wish).unwrap();
+        }
         table.check().unwrap();
         held(table, node).into_values().collect()
+    }
+
+    #[test]
+    fn before_the_upgrade_it_has_itself_drained() {
+        let (mut table, node) = (Table { feature_level: 6, ..cluster(5) }, NodeId(6));
+        assert_eq!(Load::default().wish(&table, node), Some(drain(node)));
+        table.draining.insert(node);
+        assert_eq!(Load::default().wish(&table, node), None);
+    }
+
+    #[test]
+    fn its_coming_makes_a_plan_stale_and_its_choices_do_not() {
+        let (mut table, mut load) = (cluster(5), Load::default());
+        turn(&mut table, &load, 6);
+        let came = table.version;
+        load.entries.note([(GROUPS[0], 100)], 1.0);
+        assert_eq!(turn(&mut table, &load, 6), [Helper::Secretary]);
+        assert_eq!(table.shaped, came);
     }
 
     #[test]

@@ -199,9 +199,7 @@ fn report(plan: &Plan, dir: &Path, waited: Duration, living: &[bool], missing: &
 #[cfg(test)]
 mod tests {
     use super::*;
-    use eraft::ids::{Incarnation, TableVersion};
     use eraft::net::message::GroupStatus;
-    use eraft::time::UnixMillis;
 
     fn status(node: u32, groups: &[(u32, &str, Option<u32>)]) -> NodeStatus {
         let groups = groups.iter().map(|(group, role, leader)| GroupStatus {
@@ -211,31 +209,7 @@ mod tests {
             voters: vec![NodeId(1), NodeId(2)],
             ..GroupStatus::default()
         });
-        NodeStatus {
-            node: NodeId(node),
-            incarnation: Incarnation(1),
-            cluster: None,
-            program: String::new(),
-            pid: 1,
-            uptime_seconds: 0,
-            clock: UnixMillis(0),
-            addresses: Default::default(),
-            zone: None,
-            table: TableVersion(0),
-            memory_bytes: 0,
-            disk_bytes: 0,
-            disk_free_bytes: 0,
-            disk_low: false,
-            disk_slow: false,
-            lease_reads: false,
-            lease_reads_served: 0,
-            groups_awake: 0,
-            connected: Vec::new(),
-            troubles: Vec::new(),
-            groups: groups.collect(),
-            secretary_of: Vec::new(),
-            moves: Vec::new(),
-        }
+        NodeStatus { node: NodeId(node), groups: groups.collect(), ..NodeStatus::default() }
     }
 
     #[test]
