@@ -42,6 +42,21 @@ impl Programs {
         ensure!(eraftctl.is_file(), "no {}: cargo build --release", eraftctl.display());
         Ok(Programs { eraftd, eraftctl })
     }
+
+    /// `eraftctl ARGS`, which must work: its document.
+    pub async fn ctl(&self, args: &[&str]) -> Result<serde_json::Value> {
+        let output = tokio::process::Command::new(&self.eraftctl)
+            .arg("--json")
+            .args(args)
+            .stdin(Stdio::null())
+            .output()
+            .await?;
+        if !output.status.success() {
+            let said = String::from_utf8_lossy(&output.stderr);
+            bail!("eraftctl {}: {}", args.join(" "), said.trim());
+        }
+        serde_json::from_slice(&output.stdout).context("eraftctl --json")
+    }
 }
 
 fn built() -> Result<PathBuf> {
@@ -215,21 +230,10 @@ impl Dev {
         serde_json::from_value(document).context("eraftctl status --json")
     }
 
-    /// `eraftctl ARGS`, which must work: its document.
+    /// [`Programs::ctl`] for this cluster.
     pub async fn ctl(&self, args: &[&str]) -> Result<serde_json::Value> {
-        let output = tokio::process::Command::new(&self.programs.eraftctl)
-            .arg("--dir")
-            .arg(&self.folder)
-            .arg("--json")
-            .args(args)
-            .stdin(Stdio::null())
-            .output()
-            .await?;
-        if !output.status.success() {
-            let said = String::from_utf8_lossy(&output.stderr);
-            bail!("eraftctl {}: {}", args.join(" "), said.trim());
-        }
-        serde_json::from_slice(&output.stdout).context("eraftctl --json")
+        let folder = self.folder.display().to_string();
+        self.programs.ctl(&[&["--dir", &folder], args].concat()).await
     }
 
     /// Waits until groups 1 and 2 are led by different nodes, as the config table places them.

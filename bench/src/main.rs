@@ -11,6 +11,7 @@ mod disk;
 mod dumps;
 mod eraft;
 mod failover;
+mod far;
 mod follower;
 mod idle;
 mod load;
@@ -81,6 +82,8 @@ enum Command {
     Catchup(catchup::Options),
     /// Moves of buckets between groups under load
     Moves(moves::Options),
+    /// Five voters in three regions, without and with two helpers (needs root)
+    Far(far::Options),
     /// The disk's own rate of 4 KiB write + fdatasync
     Sync(disk::Options),
 }
@@ -123,6 +126,7 @@ async fn run(cli: Cli) -> anyhow::Result<bool> {
         Command::Idle(options) => idle::run(&cli.place, &options).await,
         Command::Catchup(options) => catchup::run(&cli.place, &options).await,
         Command::Moves(options) => moves::run(&cli.place, &options).await,
+        Command::Far(options) => far::run(&cli.place, &options).await,
         Command::Sync(options) => disk::run(&cli.place, &options),
     }
 }
