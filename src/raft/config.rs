@@ -74,7 +74,7 @@ pub struct Config {
     /// This replica is an observer: it never votes, and believes nobody what it has not seen itself.
     pub observer: bool,
     /// Ticks that a secretary may leave a question unanswered, or a peer that it serves without
-    /// progress, before the leader serves directly. Three times as many for who is known to be only slow.
+    /// progress, before the leader serves directly. More for a far peer, and with many bytes in flight.
     pub relay_ticks: u32,
     /// Feeds everything random. Must differ between replicas, and between the starts of one replica.
     pub seed: u64,

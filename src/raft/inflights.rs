@@ -6,7 +6,16 @@
 use super::queue::pop_front_if;
 use crate::controls::{Control, active};
 use crate::ids::Index;
+use crate::limits::ELECTION_TICKS;
 use std::collections::VecDeque;
+
+/// What even a slow link, shared with others, carries in a tick.
+const BYTES_PER_TICK: usize = 16 * 1024;
+
+/// For how long so many bytes may be late and not lost. To send them again would fill a full link further.
+pub(super) fn sending_ticks(bytes: usize) -> u32 {
+    (bytes / BYTES_PER_TICK).min(ELECTION_TICKS as usize) as u32
+}
 
 /// See the module. Grows only as far as it is used.
 #[derive(Clone, Debug)]
@@ -51,6 +60,11 @@ impl Inflights {
     /// Whether nothing more may be sent.
     pub(super) fn is_full(&self) -> bool {
         self.messages.len() >= self.messages_max || self.bytes >= self.bytes_max
+    }
+
+    /// Bytes in flight.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Messages in flight.

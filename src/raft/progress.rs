@@ -15,7 +15,7 @@
 
 use super::config::Config;
 use super::entry::{Entry, Membership};
-use super::inflights::Inflights;
+use super::inflights::{Inflights, sending_ticks};
 use super::log::Log;
 use super::staff::Relay;
 use crate::ids::{Index, NodeId};
@@ -90,6 +90,8 @@ pub(super) struct Progress {
     /// The next heartbeat's answer may ask for another attempt; given once per heartbeat tick, so
     /// that answers to rounds of reads cause no appends.
     pub(super) retry: bool,
+    /// Ticks for which a large probe is not repeated.
+    probing_ticks: u32,
     /// The newest round of reads that it has confirmed.
     pub(super) round: u64,
     /// The newest one with which it has bound itself to this leader.
@@ -122,6 +124,7 @@ impl Progress {
             active: false,
             silent_ticks: 0,
             retry: true,
+            probing_ticks: 0,
             round: 0,
             bound_round: 0,
             relay: None,
@@ -171,6 +174,7 @@ impl Progress {
     /// it is forgotten, and it gets heartbeats only, until it answers one.
     pub(super) fn tick(&mut self, config: &Config) {
         self.silent_ticks = self.silent_ticks.saturating_add(1);
+        self.probing_ticks = self.probing_ticks.saturating_sub(1);
         if config.back_off
             && self.silent_ticks == config.election_ticks
             && self.state == ProgressState::Replicate
@@ -225,11 +229,14 @@ impl Progress {
         self.due = false;
         self.commit_sent = commit;
         if let Some(last) = entries.last() {
+            let bytes = entries.iter().map(Entry::cost).sum();
             match self.state {
-                ProgressState::Probe => self.paused = true,
+                ProgressState::Probe => {
+                    (self.paused, self.probing_ticks) = (true, sending_ticks(bytes))
+                }
                 ProgressState::Replicate => {
                     self.next = last.index.next();
-                    self.inflights.add(last.index, entries.iter().map(Entry::cost).sum());
+                    self.inflights.add(last.index, bytes);
                 }
                 ProgressState::Snapshot(_) => unreachable!("a paused peer is sent nothing"),
             }
@@ -291,7 +298,7 @@ impl Progress {
 
     /// A heartbeat was answered: one more attempt may be made, if something is open.
     pub(super) fn reopen(&mut self, last: Index) {
-        if self.retry {
+        if self.retry && self.probing_ticks == 0 {
             self.retry = false;
             self.paused = false;
             self.due |= self.matched < last || self.state == ProgressState::Probe;
@@ -340,6 +347,7 @@ impl Progress {
         self.due = false;
         self.fetching = None;
         self.relay = None;
+        self.probing_ticks = 0;
         self.inflights.clear();
     }
 }

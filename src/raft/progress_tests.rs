@@ -134,3 +134,16 @@ fn a_silent_peer_is_taken_for_dead() {
     peer.reopen(Index(20));
     assert_eq!(peer.step(&log, &config, NEWS), Some(Step::Append { entries: true }));
 }
+
+#[test]
+fn a_large_probe_is_not_repeated_while_it_may_be_on_its_way() {
+    let (mut peer, mut probe) = (peer(10, ProgressState::Probe), entries(11..=11));
+    probe[0].data = vec![0; 50_000].into();
+    peer.sent(&probe, Index(15));
+    let ticks = (1..99).find(|_| {
+        peer.tick(&config());
+        peer.reopen(Index(20));
+        !peer.is_paused()
+    });
+    assert_eq!(ticks, Some(3));
+}

@@ -13,6 +13,7 @@
 //! admission: a peer that was removed and admitted anew may have another disk.
 
 use super::config::Config;
+use super::inflights::sending_ticks;
 use super::leader::Leader;
 use super::progress::{Progress, ProgressState};
 use crate::ids::NodeId;
@@ -20,7 +21,7 @@ use crate::limits::RELAY_TARGETS_MAX;
 
 /// Peers for which a secretary is worth its while: for a single one it would save nothing.
 const SERVED_MIN: usize = 2;
-/// Who is known to be far, or behind a full link, has so many times `Config::relay_ticks`.
+/// A peer that is known to be far has so many times `Config::relay_ticks`.
 const FAR: u32 = 3;
 
 /// By whom a peer is served, as far as entries are concerned.
@@ -41,8 +42,6 @@ pub(super) struct Desk {
     number: u64,
     /// The oldest question that it has not answered, and for how many ticks.
     open: Option<(u64, u32)>,
-    /// Ticks since its last report.
-    silent_ticks: u32,
 }
 
 /// All of a leader's secretaries, in order.
@@ -59,7 +58,7 @@ impl Desk {
     /// One whose messages are numbered on from there: it may have been employed before in this term, and
     /// what it still reports on that must not pass for an answer to a newer question.
     fn new(id: NodeId, number: u64) -> Self {
-        Self { id, present: false, number, open: None, silent_ticks: 0 }
+        Self { id, present: false, number, open: None }
     }
 
     /// The number of its next message.
@@ -80,22 +79,10 @@ impl Desk {
         if number > self.number {
             return false;
         }
-        self.silent_ticks = 0;
         if self.open.take_if(|open| open.0 <= number).is_some() {
             self.present = true;
         }
         true
-    }
-
-    /// A tick passed. Answers whether a question is open for too long; while it reports on entries, the
-    /// question may only wait behind more of them.
-    fn tick(&mut self, config: &Config) -> bool {
-        self.silent_ticks = self.silent_ticks.saturating_add(1);
-        let Some((_, ticks)) = &mut self.open else {
-            return false;
-        };
-        *ticks += 1;
-        *ticks > patience(config, self.present && self.silent_ticks <= config.relay_ticks)
     }
 }
 
@@ -154,8 +141,14 @@ impl Leader {
         }
         let mut lost = Vec::new();
         for desk in &mut self.staff.desks {
-            if desk.tick(config) {
-                lost.push(desk.id);
+            if let Some((_, ticks)) = &mut desk.open {
+                *ticks += 1;
+                // The question waits behind the entries.
+                let is_served = |peer: &&Progress| peer.relay.is_some_and(|one| one.by == desk.id);
+                let bytes = self.peers.iter().filter(is_served).map(|peer| peer.inflights.bytes());
+                if *ticks > config.relay_ticks + sending_ticks(bytes.max().unwrap_or(0)) {
+                    lost.push(desk.id);
+                }
             }
         }
         for id in lost {
@@ -221,15 +214,12 @@ impl Progress {
             return;
         };
         relay.waiting_ticks = if busy { relay.waiting_ticks + 1 } else { 0 };
-        if relay.waiting_ticks > patience(config, self.is_far) {
+        let way_ticks = config.relay_ticks * if self.is_far { FAR } else { 1 };
+        if relay.waiting_ticks > way_ticks + sending_ticks(self.inflights.bytes()) {
             self.become_probe();
             (self.direct_ticks, self.is_far) = (config.election_ticks, false);
         }
     }
-}
-
-fn patience(config: &Config, is_far: bool) -> u32 {
-    config.relay_ticks.saturating_mul(if is_far { FAR } else { 1 })
 }
 
 #[cfg(test)]

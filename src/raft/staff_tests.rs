@@ -158,13 +158,16 @@ fn a_peer_whose_report_was_only_late_has_more_time_until_one_is_lost() {
 }
 
 #[test]
-fn a_secretary_that_reports_on_entries_has_more_time_for_a_question() {
+fn many_bytes_in_flight_give_a_secretary_and_its_peer_more_time() {
     let (mut raft, config) = leader(5, 1);
-    let desk = &mut staffed(&mut raft).staff.desks[0];
-    let entries = desk.next_number();
-    desk.ask();
-    let ticks = (0..99).find(|_| desk.answered(entries) && desk.tick(&config));
-    assert_eq!(ticks, Some(FAR * config.relay_ticks));
+    let leader = staffed(&mut raft);
+    leader.deal(&config);
+    leader.peers[0].inflights.add(Index(2), 50_000);
+    leader.staff.desks[0].ask();
+    (0..config.relay_ticks + 3).for_each(|_| leader.tick_staff(&config));
+    assert_eq!(served(leader), [4, 0]);
+    leader.tick_staff(&config);
+    assert_eq!(served(leader), [0, 4]);
 }
 
 #[test]
