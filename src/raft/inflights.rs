@@ -6,7 +6,6 @@
 use super::queue::pop_front_if;
 use crate::controls::{Control, active};
 use crate::ids::Index;
-use crate::limits::ELECTION_TICKS;
 use std::collections::VecDeque;
 
 /// What even a slow link, shared with others, carries in a tick.
@@ -14,7 +13,7 @@ const BYTES_PER_TICK: usize = 16 * 1024;
 
 /// For how long so many bytes may be late and not lost. To send them again would fill a full link further.
 pub(super) fn sending_ticks(bytes: usize) -> u32 {
-    (bytes / BYTES_PER_TICK).min(ELECTION_TICKS as usize) as u32
+    u16::try_from(bytes / BYTES_PER_TICK).unwrap_or(u16::MAX).into()
 }
 
 /// See the module. Grows only as far as it is used.

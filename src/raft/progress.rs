@@ -174,7 +174,7 @@ impl Progress {
     /// it is forgotten, and it gets heartbeats only, until it answers one.
     pub(super) fn tick(&mut self, config: &Config) {
         self.silent_ticks = self.silent_ticks.saturating_add(1);
-        self.probing_ticks = self.probing_ticks.saturating_sub(1);
+        self.probing_ticks = self.probing_ticks.min(config.election_ticks).saturating_sub(1);
         if config.back_off
             && self.silent_ticks == config.election_ticks
             && self.state == ProgressState::Replicate

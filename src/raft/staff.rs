@@ -143,7 +143,7 @@ impl Leader {
         for desk in &mut self.staff.desks {
             if let Some((_, ticks)) = &mut desk.open {
                 *ticks += 1;
-                // The question waits behind the entries.
+                // The question waits behind all entries. If it is dead, its peers are taken back sooner.
                 let is_served = |peer: &&Progress| peer.relay.is_some_and(|one| one.by == desk.id);
                 let bytes = self.peers.iter().filter(is_served).map(|peer| peer.inflights.bytes());
                 if *ticks > config.relay_ticks + sending_ticks(bytes.max().unwrap_or(0)) {
@@ -215,7 +215,8 @@ impl Progress {
         };
         relay.waiting_ticks = if busy { relay.waiting_ticks + 1 } else { 0 };
         let way_ticks = config.relay_ticks * if self.is_far { FAR } else { 1 };
-        if relay.waiting_ticks > way_ticks + sending_ticks(self.inflights.bytes()) {
+        let link_ticks = sending_ticks(self.inflights.bytes()).min(config.election_ticks);
+        if relay.waiting_ticks > way_ticks + link_ticks {
             self.become_probe();
             (self.direct_ticks, self.is_far) = (config.election_ticks, false);
         }
