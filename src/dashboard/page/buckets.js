@@ -5,8 +5,8 @@ import { BUCKETS, bytes, card, colour, groupLink, groupName, h, note, table, who
 import { action, ask, lately, propose, state } from "./state.js";
 
 const SIDE = 128;
-/** Between two counts: each is a read of every bucket. */
-const COUNTS_MS = 15_000;
+/** Between two counts: each is a read of every bucket, and wakes every group. */
+export const countsMs = () => 15_000 + 600 * state.groups.length;
 const [MOVING, DOWN] = ["#f7b94e", "#e5394f"];
 const STEPS = { ArrowLeft: -1, ArrowRight: 1, ArrowUp: -SIDE, ArrowDown: SIDE };
 
@@ -24,7 +24,7 @@ function choose(bucket) {
 }
 
 export function buckets() {
-  const counts = lately("buckets", COUNTS_MS).value?.keys;
+  const counts = lately("buckets", countsMs()).value?.keys;
   const sources = [counts, state.ranges, state.groups, view.mode];
   if (sources.some((one, place) => one !== described.sources[place])) {
     described = { sources, all: describe(counts ?? []) };
