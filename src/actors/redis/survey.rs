@@ -23,6 +23,8 @@ const LOOKS_MAX: u32 = 500;
 const FRESH: Duration = Duration::from_secs(1);
 /// INFO is asked when something is wrong, and does not wait long for a group without a leader.
 const PATIENCE: Duration = Duration::from_millis(250);
+/// Groups that have answered once may be busy or far away, and get so long for all of it.
+const LIMIT: Duration = Duration::from_secs(2);
 
 /// A census of each database that is not old, unless the groups cannot be asked: then the one before, or what the
 /// replicas here know without asking anybody.
@@ -32,7 +34,7 @@ pub(super) async fn newest(caller: &Caller) -> Vec<Census> {
     if let Some((_, censuses)) = before.as_ref().filter(|(taken, _)| taken.elapsed() < FRESH) {
         return censuses.clone();
     }
-    let taken = tokio::time::timeout(PATIENCE, take(caller)).await.ok().flatten();
+    let taken = tokio::time::timeout(LIMIT, take(caller)).await.ok().flatten();
     let known = || before.map_or_else(|| of_replicas(caller), |(_, censuses)| censuses);
     let censuses = taken.unwrap_or_else(known);
     *newest = Some((Instant::now(), censuses.clone()));
@@ -47,7 +49,7 @@ fn of_replicas(caller: &Caller) -> Vec<Census> {
 
 /// `None` when a group does not answer.
 async fn take(caller: &Caller) -> Option<Vec<Census>> {
-    let sizes = keyspace::sizes(caller).await.ok()?;
+    let sizes = tokio::time::timeout(PATIENCE, keyspace::sizes(caller)).await.ok()?.ok()?;
     let databases = sizes.iter().map(|(_, sizes)| sizes.len()).max().unwrap_or(0);
     let mut censuses = Vec::new();
     for database in 0..u8::try_from(databases).ok()? {
