@@ -1,40 +1,46 @@
 //! COMMAND: answered from the table of commands alone.
 
 use super::arguments::{Answer, is};
-use super::parsed::{Parsed, Resolved};
+use super::parsed::Resolved;
 use crate::kv::glob;
 use crate::kv::spec::{Found, category, help, key_flags};
 use crate::kv::{Reply, ReplyError};
 use bytes::Bytes;
 
-pub(super) fn parse(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
+/// Tells of the commands up to a feature level: what a script hears must not depend on the program that runs it.
+pub(in crate::kv) fn introspect(found: Resolved, arguments: &[Bytes], level: u32) -> Answer<Reply> {
+    let is_known = |found: &Found| found.command.level.max(found.spec().level) <= level;
+    let all = || Found::all().filter(is_known);
+    let named = |name: &Bytes| Found::by_full_name(name).filter(is_known);
     let rest = &arguments[arguments.len().min(2)..];
     let reply = match found.subcommand.map(|subcommand| subcommand.name) {
-        None => Reply::Array(Found::all().map(Found::info).collect()),
-        Some("count") => Reply::Integer(i64::try_from(Found::all().count()).unwrap_or(i64::MAX)),
-        Some("info") if rest.is_empty() => Reply::Array(Found::all().map(Found::info).collect()),
+        None => Reply::Array(all().map(Found::info).collect()),
+        Some("count") => Reply::Integer(i64::try_from(all().count()).unwrap_or(i64::MAX)),
+        Some("info") if rest.is_empty() => Reply::Array(all().map(Found::info).collect()),
         Some("info") => {
-            let info = |name: &Bytes| Found::by_full_name(name).map_or(Reply::Nil, Found::info);
+            let info = |name: &Bytes| named(name).map_or(Reply::Nil, Found::info);
             Reply::Array(rest.iter().map(info).collect())
         }
-        Some("docs") if rest.is_empty() => Reply::Map(Found::all().map(Found::docs).collect()),
+        Some("docs") if rest.is_empty() => Reply::Map(all().map(Found::docs).collect()),
         Some("docs") => {
-            let found = rest.iter().filter_map(|name| Found::by_full_name(name));
+            let found = rest.iter().filter_map(named);
             Reply::Map(found.map(Found::docs).collect())
         }
-        Some("list") => list(rest)?,
-        Some("getkeys") => Reply::Array(keys(rest)?.into_iter().map(|(key, _)| key).collect()),
+        Some("list") => list(rest, &is_known)?,
+        Some("getkeys") => {
+            Reply::Array(keys(rest, &named)?.into_iter().map(|(key, _)| key).collect())
+        }
         Some("getkeysandflags") => {
             let with_flags = |(key, flags)| Reply::Array(vec![key, flags]);
-            Reply::Array(keys(rest)?.into_iter().map(with_flags).collect())
+            Reply::Array(keys(rest, &named)?.into_iter().map(with_flags).collect())
         }
         Some(_) => help(found.command),
     };
-    Ok(Parsed::Answer(reply))
+    Ok(reply)
 }
 
-fn list(rest: &[Bytes]) -> Answer<Reply> {
-    let everything = Found::with_subcommands;
+fn list(rest: &[Bytes], is_known: &dyn Fn(&Found) -> bool) -> Answer<Reply> {
+    let everything = || Found::with_subcommands().filter(is_known);
     let names: Vec<String> = match rest {
         [] => everything().map(Found::full_name).collect(),
         [filter, kind, value] if is(filter, "FILTERBY") => match kind {
@@ -58,10 +64,10 @@ fn list(rest: &[Bytes]) -> Answer<Reply> {
 }
 
 /// The keys of a command given in words, each with its flags.
-fn keys(words: &[Bytes]) -> Answer<Vec<(Reply, Reply)>> {
+fn keys(words: &[Bytes], named: &dyn Fn(&Bytes) -> Option<Found>) -> Answer<Vec<(Reply, Reply)>> {
     let invalid = || ReplyError::err("Invalid command specified");
     let name = words.first().ok_or_else(invalid)?;
-    let mut found = Found::by_full_name(name).filter(|found| found.subcommand.is_none());
+    let mut found = named(name).filter(|found| found.subcommand.is_none());
     if let (Some(container), Some(word)) = (found, words.get(1))
         && container.subcommands().next().is_some()
     {

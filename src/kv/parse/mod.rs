@@ -24,6 +24,7 @@ mod tests;
 mod tracking;
 
 pub use databases::{across, chosen};
+pub(super) use introspection::introspect;
 pub use parsed::{
     AclCommand, ClientCommand, ClientFilter, ClientType, ConnectionCommand, Hello, Kill,
     KillFilter, LatencyCommand, Parsed, ReplyMode, Resolved, SentinelCommand, ServerCommand,

@@ -146,7 +146,7 @@ pub fn parse(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
         | N::SlowLog
         | N::Sync
         | N::WaitAof => operating::parse(found, arguments),
-        N::Command => introspection::parse(found, arguments),
+        N::Command => introspection::introspect(found, arguments, u32::MAX).map(Parsed::Answer),
         N::Config
         | N::Info
         | N::Memory

@@ -120,7 +120,11 @@ impl<'a> Redis<'a> {
 
     /// What a replica with an older program does not know, none knows.
     fn knows(&self, spec: &Spec) -> bool {
-        spec.level <= self.keeper.level().max(LEVEL_ALWAYS_KNOWN)
+        spec.level <= self.level_known()
+    }
+
+    fn level_known(&self) -> u32 {
+        self.keeper.level().max(LEVEL_ALWAYS_KNOWN)
     }
 
     /// Carries out a command: its reply, or why the script may not ask for it.
@@ -168,6 +172,9 @@ impl<'a> Redis<'a> {
     }
 
     fn carry(&mut self, found: Found, words: &[Bytes]) -> Result<Reply, ReplyError> {
+        if found.command.id == Name::Command {
+            return parse::introspect(found, words, self.level_known());
+        }
         match parse::parse(found, words)? {
             Parsed::Data(Command::Words(words))
                 if words.spec().group == "stream" && words.patience().is_some() =>

@@ -22,6 +22,8 @@ fn scripts_are_answered_as_in_redis() {
     let mut both = |text| [7, 8].map(|level| replica.run_at(level, &parsed(&["EVAL", text, "0"])));
     assert!(matches!(both("return redis.call('wait',1,0)"), [Reply::Error(_), Reply::Integer(0)]));
     assert_eq!(both("return {big_number='1\\n2'}"), [bulk("1\n2"), Reply::BigNumber("1 2".into())]);
+    let knows = both("return redis.call('command','info','swapdb')[1] and 1 or 0");
+    assert_eq!(knows, [0, 1].map(Reply::Integer));
     let refusals = both("redis.call('cluster','reset')");
     assert_eq!(refusals.map(|it| error(&it).contains("not allowed")), [false, true]);
 }
