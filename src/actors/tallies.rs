@@ -9,7 +9,7 @@ use bytes::Bytes;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt::Write;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -54,19 +54,28 @@ pub(super) enum Counter {
 }
 
 const COUNTERS: usize = Counter::DeniedChannels as usize + 1;
-static COUNTS: [AtomicU64; COUNTERS] = [const { AtomicU64::new(0) }; COUNTERS];
+/// A part of each count. Threads add to different ones, and so leave each other's caches alone.
+#[repr(align(128))]
+struct Stripe([AtomicU64; COUNTERS]);
+const STRIPES: usize = 32;
+static COUNTS: [Stripe; STRIPES] =
+    [const { Stripe([const { AtomicU64::new(0) }; COUNTERS]) }; STRIPES];
+static THREADS: AtomicUsize = AtomicUsize::new(0);
+thread_local! {
+    static OWN: &'static Stripe = &COUNTS[THREADS.fetch_add(1, Relaxed) % STRIPES];
+}
 /// Each count as it was a second ago, and by how much it had grown then.
 static RATES: Mutex<[(u64, f64); COUNTERS]> = Mutex::new([(0, 0.0); COUNTERS]);
 
 impl Counter {
     pub(super) fn add(self, more: usize) {
-        COUNTS[self as usize].fetch_add(more as u64, Relaxed);
+        self.add_some(more as u64);
     }
 
-    /// For what is often nothing: threads then leave each other's caches alone.
+    /// For what is often nothing.
     pub(super) fn add_some(self, more: u64) {
         if more > 0 {
-            COUNTS[self as usize].fetch_add(more, Relaxed);
+            OWN.with(|own| own.0[self as usize].fetch_add(more, Relaxed));
         }
     }
 
@@ -75,13 +84,14 @@ impl Counter {
     }
 
     pub(super) fn raise_to(self, least: u64) {
-        if self.get() < least {
-            COUNTS[self as usize].fetch_max(least, Relaxed);
+        let only = &COUNTS[STRIPES - 1].0[self as usize];
+        if only.load(Relaxed) < least {
+            only.fetch_max(least, Relaxed);
         }
     }
 
     pub(super) fn get(self) -> u64 {
-        COUNTS[self as usize].load(Relaxed)
+        sum(self as usize)
     }
 
     pub(super) fn per_second(self) -> f64 {
@@ -89,10 +99,14 @@ impl Counter {
     }
 }
 
+fn sum(counter: usize) -> u64 {
+    COUNTS.iter().map(|stripe| stripe.0[counter].load(Relaxed)).sum()
+}
+
 /// So much time has passed since the rates were last worked out.
 pub(super) fn sample(passed: Duration) {
-    for ((before, rate), count) in locked(&RATES).iter_mut().zip(&COUNTS) {
-        let now = count.load(Relaxed);
+    for (counter, (before, rate)) in locked(&RATES).iter_mut().enumerate() {
+        let now = sum(counter);
         (*before, *rate) = (now, now.saturating_sub(*before) as f64 / passed.as_secs_f64());
     }
 }
@@ -248,7 +262,7 @@ pub(super) fn error_lines(out: &mut String) {
 pub(super) fn reset() {
     locked(&ERRORS).clear();
     locked(&RATES).fill((0, 0.0));
-    COUNTS.iter().for_each(|count| count.store(0, Relaxed));
+    COUNTS.iter().flat_map(|stripe| &stripe.0).for_each(|count| count.store(0, Relaxed));
     for tally in locked(&ALL).values() {
         let sums = [&tally.calls, &tally.micros, &tally.rejected, &tally.failed];
         tally.buckets.iter().chain(sums).for_each(|count| count.store(0, Relaxed));

@@ -34,10 +34,11 @@ impl Connection {
         {
             return Ok(Err(error));
         }
+        let debugging = self.refuse_debugging(found, words);
         Ok(self
             .permit(found, words)
             .and_then(|()| self.may_ask(found))
-            .and_then(|()| self.refuse_debugging(found, words))
+            .and(debugging)
             .map(|()| self.show(found, words)))
     }
 
