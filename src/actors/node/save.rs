@@ -42,7 +42,9 @@ async fn moment(
     if are_several {
         // Nobody waits while groups are woken and their leaders found.
         hold(0).await?;
-        hold(HOLD_MILLIS).await?;
+        if let Err(why) = hold(HOLD_MILLIS).await {
+            return hold(0).await.and(Err(why));
+        }
     }
     let named = nodes.iter().map(|(group, node)| {
         let ask = Ask { command: Command::Save { name, node: *node }, session: None };

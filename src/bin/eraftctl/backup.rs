@@ -79,7 +79,8 @@ async fn unfinished(
 ) -> Result<Option<Notes>, Trouble> {
     let notes = Notes::read(&folder.notes()?);
     let Some((length, _)) = notes.written else { return Ok(None) };
-    if notes.subject != *subject || !Fetches::new(reach, &notes, known)?.can_go_on().await {
+    let fits = notes.subject == *subject && folder.has(length);
+    if !fits || !Fetches::new(reach, &notes, known)?.can_go_on().await {
         say("the unfinished backup there is too old, or another one: beginning anew");
         return Ok(None);
     }

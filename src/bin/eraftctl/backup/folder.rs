@@ -36,16 +36,21 @@ fn part(dir: &Path, name: &str) -> PathBuf {
     dir.join(format!("{name}.{PART}"))
 }
 
+fn is_unused(dir: &Path) -> Result<(), Trouble> {
+    if dir.join(DUMP).exists() || dir.join(MANIFEST).exists() {
+        return Err(Trouble::new(format!(
+            "{} has a backup already: name a new folder",
+            dir.display()
+        )));
+    }
+    Ok(())
+}
+
 impl Folder {
     /// Makes it if it is not there.
     pub(super) fn begin(dir: &Path) -> Result<Self, Trouble> {
         fs::create_dir_all(dir).map_err(trouble(dir))?;
-        if dir.join(DUMP).exists() || dir.join(MANIFEST).exists() {
-            return Err(Trouble::new(format!(
-                "{} has a backup already: name a new folder",
-                dir.display()
-            )));
-        }
+        is_unused(dir)?;
         let path = part(dir, DUMP);
         let mut options = File::options();
         // A backup has all that the cluster has, and its certificates guard that.
@@ -62,6 +67,8 @@ impl Folder {
             // Some network file systems have no locks.
             Ok(()) | Err(TryLockError::Error(_)) => {}
         }
+        // Who had the lock may just have finished, and renamed this very file.
+        is_unused(dir)?;
         Ok(Self { dir: dir.into(), dump })
     }
 
@@ -69,6 +76,11 @@ impl Folder {
     pub(super) fn files(&self) -> Result<(File, File), Trouble> {
         let notes = File::options().append(true).create(true).open(part(&self.dir, NOTES));
         notes.and_then(|notes| Ok((self.dump.try_clone()?, notes))).map_err(trouble(&self.dir))
+    }
+
+    /// Whether the dump file has at least so many bytes.
+    pub(super) fn has(&self, bytes: u64) -> bool {
+        self.dump.metadata().is_ok_and(|file| file.len() >= bytes)
     }
 
     /// What an earlier process has noted.
