@@ -62,7 +62,7 @@ impl Stream {
                 self.database = number;
                 return Ok(());
             }
-            Parsed::Data(mut command) => {
+            Parsed::Data(mut command) if !matches!(command, Command::Whole { .. }) => {
                 command.place_in(chosen(self.database)?);
                 vec![command]
             }
@@ -183,8 +183,9 @@ mod tests {
     #[test]
     fn what_is_on_no_key_is_refused() {
         let mut stream = Stream::default();
-        for word in ["FLUSHALL", "SWAPDB", "NONSENSE"] {
-            assert!(stream.take(&[Bytes::from(word)]).is_err(), "{word}");
+        for line in ["FLUSHALL", "SWAPDB 0 1", "NONSENSE"] {
+            let words: Vec<_> = line.split(' ').map(Bytes::from).collect();
+            assert!(stream.take(&words).is_err(), "{line}");
         }
         assert!(stream.rounds().is_empty());
     }
