@@ -45,7 +45,7 @@ impl Calls {
         }
         let Some(found) = call.found else { return };
         raise(&mut self.counts, (found, call.end));
-        let is_flush = matches!(found.command.id, Name::FlushAll | Name::FlushDb);
+        let is_flush = matches!(found.command.id, Name::FlushAll | Name::FlushDb | Name::SwapDb);
         if is_flush && call.end == End::Done && !self.flushes.contains(&found) {
             self.flushes.push(found);
         }

@@ -466,8 +466,11 @@ impl Command {
     /// Whether it is a script with keys, and all nodes know [`Command::Traced`].
     #[must_use]
     pub fn is_traceable(&self, level: u32) -> bool {
-        level >= SWAP_LEVEL
-            && matches!(self, Self::Eval(eval) | Self::Call { eval, .. } if !eval.keys.is_empty())
+        /// The trace names them, beside a reply that may be as large as any.
+        const KEYS_BYTES_MAX: usize = 64 * 1024;
+        let (Self::Eval(eval) | Self::Call { eval, .. }) = self else { return false };
+        let bytes: usize = eval.keys.iter().map(|key| key.len() + 1).sum();
+        level >= SWAP_LEVEL && (1..=KEYS_BYTES_MAX).contains(&bytes)
     }
 
     /// The same that asks for a short reply, if the reply may be of any size and all nodes know how to go on then.

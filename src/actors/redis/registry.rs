@@ -128,6 +128,18 @@ pub(super) struct Blocked<'a> {
     is_impatient: bool,
 }
 
+impl Blocked<'_> {
+    /// It tries to take something, and cannot be unblocked meanwhile; `false` if it has been already.
+    pub(super) fn pause(&self) -> bool {
+        self.entry.is_blocked.swap(false, Relaxed)
+    }
+
+    /// There was nothing.
+    pub(super) fn resume(&self) {
+        self.entry.is_blocked.store(true, Relaxed);
+    }
+}
+
 impl Drop for Blocked<'_> {
     fn drop(&mut self) {
         self.entry.is_blocked.store(false, Relaxed);

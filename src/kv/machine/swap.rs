@@ -17,6 +17,8 @@ use std::ops::ControlFlow;
 /// Keys that are looked at, and bytes of those that are swapped. Part of the replicated state machine.
 const KEYS_MAX: u64 = 100_000;
 const BYTES_MAX: usize = 32 * 1024 * 1024;
+/// What a look at a key or a bucket takes of the entry's budget, also if nothing is swapped in the end.
+const LOOK_BYTES: usize = 256;
 
 impl Machine {
     pub(super) fn swap_databases(&mut self, rows: &mut impl Rows, databases: [u8; 2]) -> Answer {
@@ -39,12 +41,16 @@ impl Machine {
     }
 
     /// The keys of both, as clients know them.
-    fn names_in(&self, rows: &impl Rows, databases: [u8; 2]) -> Result<BTreeSet<Bytes>, Fault> {
+    fn names_in(&mut self, rows: &impl Rows, databases: [u8; 2]) -> Result<BTreeSet<Bytes>, Fault> {
         let (mut names, mut keys, mut bytes) = (BTreeSet::new(), 0, 0);
         let has_some = |bucket: &Bucket| databases.iter().any(|it| self.keys_of(*bucket, *it) > 0);
         let is_too_much = |keys, bytes| keys > KEYS_MAX || bytes > BYTES_MAX;
         self.work.set(self.work.get().saturating_add(BUCKETS.into()));
-        for bucket in (0..BUCKETS).map(Bucket).filter(has_some) {
+        let buckets: Vec<_> = (0..BUCKETS).map(Bucket).filter(has_some).collect();
+        let looks: u64 =
+            buckets.iter().filter_map(|it| self.buckets.get(*it)).map(|it| it.keys).sum();
+        self.budget.wrote((looks.min(KEYS_MAX) as usize + usize::from(BUCKETS)) * LOOK_BYTES);
+        for bucket in buckets {
             self.walk(rows, (bucket, self.buckets.served(bucket)?), 0, |_, key, live| {
                 let (database, name) = split(key);
                 keys += 1;

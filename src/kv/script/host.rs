@@ -132,7 +132,8 @@ impl<'a> Redis<'a> {
         let (found, end, reply) = match self.admit(words) {
             Ok(found) => {
                 let reply = self.carry(found, words);
-                (Some(found), if reply.is_ok() { End::Done } else { End::Failed }, reply)
+                let has_failed = matches!(reply, Err(_) | Ok(Reply::Error(_)));
+                (Some(found), if has_failed { End::Failed } else { End::Done }, reply)
             }
             Err(error) => (Found::named_by(words), End::Rejected, Err(error)),
         };

@@ -94,7 +94,7 @@ impl Connection {
     pub(super) fn audit(&self, found: Resolved) {
         if matches!(
             found.command.id,
-            Name::FlushAll | Name::FlushDb | Name::Shutdown | Name::Monitor
+            Name::FlushAll | Name::FlushDb | Name::SwapDb | Name::Shutdown | Name::Monitor
         ) {
             audit::record(&self.caller, &found.command.name.to_ascii_uppercase());
         }

@@ -5,7 +5,7 @@
 
 use super::{Batch, Connection, Inlet};
 use crate::actors::redis::output::Output;
-use crate::actors::redis::registry::Unblocked;
+use crate::actors::redis::registry::{Blocked, Unblocked};
 use crate::database::shown;
 use crate::kv::parse::resolve;
 use crate::kv::{Command, Reply, ReplyError, Words};
@@ -47,11 +47,12 @@ impl Connection {
         // It counts as blocked until it has taken something.
         let (mut may_find, mut blocked) = (true, None);
         loop {
-            if may_find {
+            if may_find && blocked.as_ref().is_none_or(Blocked::pause) {
                 let reply = self.ask(batch, Command::Words(words.clone()), output).await?;
                 if !matches!(reply, Reply::Nil | Reply::NilArray) {
                     return Ok(reply);
                 }
+                blocked.iter().for_each(Blocked::resume);
             }
             let left = patience.saturating_sub(began.elapsed().as_millis() as u64);
             if left == 0 {
