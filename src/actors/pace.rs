@@ -7,9 +7,9 @@ use std::time::{Duration, Instant};
 /// It works for so long at a time.
 const SLICE: Duration = Duration::from_millis(2);
 /// It rests so many times as long as it had to wait for a processor …
-const REST_PER_WAIT: u32 = 6;
+const REST_PER_WAIT: u32 = 14;
 /// … but it has to end some day.
-const REST_MAX: Duration = Duration::from_millis(20);
+const REST_MAX: Duration = Duration::from_millis(50);
 
 /// Of the thread that makes it.
 pub(super) struct Pace {

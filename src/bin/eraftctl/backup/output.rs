@@ -11,9 +11,15 @@ use std::io::{self, Write};
 use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
+/// The file is synced after so many bytes. Left to the kernel it is written all at once, and the syncs of a node
+/// on the same disk wait for that.
+const UNSYNCED_BYTES_MAX: u64 = 4 * 1024 * 1024;
+
 /// See the module's first lines. Pieces are written on the only thread: they are small, and nothing else is to be done.
 pub(super) struct Output {
     dump: DumpOutput<File>,
+    /// The same file, and how long it was at the last sync.
+    synced: (File, u64),
     noted: File,
     pub(super) notes: Notes,
     /// From the first piece on.
@@ -37,11 +43,20 @@ impl Output {
     ) -> Result<Self, Trouble> {
         let length = notes.written.map_or(0, |(length, _)| length);
         noted.set_len(notes.bytes).and_then(|()| dump.set_len(length)).map_err(trouble)?;
+        let synced = (dump.try_clone().map_err(trouble)?, length);
         let dump = match notes.written {
             Some(written) => DumpOutput::behind(dump, written),
             None => DumpOutput::new(dump).map_err(trouble)?,
         };
-        Ok(Self { dump, noted, notes, progress: None, rate, begun: (Instant::now(), length) })
+        Ok(Self {
+            dump,
+            synced,
+            noted,
+            notes,
+            progress: None,
+            rate,
+            begun: (Instant::now(), length),
+        })
     }
 
     pub(super) fn note(&mut self, note: Note) -> Result<(), Trouble> {
@@ -60,6 +75,11 @@ impl Output {
         let written = self.dump.written();
         self.note(Note::Piece { group, written, goes_on })?;
         let ((begun, before), (length, _)) = (self.begun, written);
+        let (file, synced) = &mut self.synced;
+        if length - *synced >= UNSYNCED_BYTES_MAX {
+            file.sync_data().map_err(trouble)?;
+            *synced = length;
+        }
         let progress = self.progress.get_or_insert_with(|| {
             let all: u64 = self.notes.moment.replicas.iter().map(|replica| replica.bytes).sum();
             Progress::new(all.saturating_sub(before))
