@@ -24,6 +24,9 @@ pub trait Rows {
     /// Calls `each` with the rows of `from..to` in order until it answers `false`.
     fn range(&self, from: &[u8], to: &[u8], each: &mut dyn FnMut(&[u8], &[u8]) -> bool);
 
+    /// These rows may be asked for soon.
+    fn foresee(&self, _keys: &mut dyn Iterator<Item = Vec<u8>>) {}
+
     /// Writes a row.
     fn put(&mut self, key: Vec<u8>, value: Bytes);
 

@@ -541,7 +541,7 @@ impl Command {
     }
 
     /// Shows its keys until one is as wanted; whether one is.
-    fn any_key<'a>(&'a self, is_wanted: &mut dyn FnMut(&'a Bytes) -> bool) -> bool {
+    pub(super) fn any_key<'a>(&'a self, is_wanted: &mut dyn FnMut(&'a Bytes) -> bool) -> bool {
         any_key!(self, is_wanted, iter, any_key)
     }
 

@@ -138,6 +138,12 @@ pub enum Record {
     Move(Box<MoveRecord>),
 }
 
+impl Record {
+    pub(super) fn command(&self) -> Option<&Command> {
+        if let Self::Command(command, _) = self { Some(command) } else { None }
+    }
+}
+
 /// Reads a payload.
 #[derive(Debug)]
 pub struct EntryReader<'a> {

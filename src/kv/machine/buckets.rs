@@ -23,7 +23,7 @@ use crate::rows::Rows;
 use crate::shard::{BucketRange, FIRST_EPOCH};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const NAME: &[u8] = b"buckets";
@@ -93,8 +93,8 @@ pub(super) struct Buckets {
     epochs: Arc<Vec<Epoch>>,
     /// Of buckets that left and did not come back.
     forwards: BTreeMap<Bucket, Forward>,
-    /// Chunks that changed since they were written.
-    dirty: BTreeSet<u8>,
+    /// A bit for each chunk that changed since it was written.
+    dirty: u128,
     keys: u64,
     bytes: u64,
     served: u32,
@@ -117,7 +117,7 @@ impl Buckets {
             state.ownership = Ownership::Served;
             state.epoch = FIRST_EPOCH;
         }
-        Self { dirty: (0..chunks()).collect(), ..Self::of_states(states, BTreeMap::new()) }
+        Self { dirty: u128::MAX, ..Self::of_states(states, BTreeMap::new()) }
     }
 
     fn of_states(states: Vec<BucketState>, forwards: BTreeMap<Bucket, Forward>) -> Self {
@@ -126,7 +126,7 @@ impl Buckets {
         let bytes = served().map(|state| state.bytes).sum();
         let served = u32::try_from(served().count()).expect("at most 16,384");
         let epochs = Arc::new(states.iter().map(|state| state.epoch).collect());
-        Self { states, epochs, forwards, dirty: BTreeSet::new(), keys, bytes, served, forgotten: 0 }
+        Self { states, epochs, forwards, dirty: 0, keys, bytes, served, forgotten: 0 }
     }
 
     pub(super) fn open(layout: Layout, rows: &impl Rows) -> Result<Self, OpenError> {
@@ -155,7 +155,8 @@ impl Buckets {
     /// Writes the rows that changed.
     pub(super) fn flush(&mut self, layout: Layout, rows: &mut impl Rows) {
         let mut before: Option<(&[BucketState], Bytes)> = None;
-        for chunk in std::mem::take(&mut self.dirty) {
+        let dirty = std::mem::take(&mut self.dirty);
+        for chunk in (0..chunks()).filter(|chunk| dirty >> chunk & 1 == 1) {
             let first = u16::from(chunk) * CHUNK;
             let forwards = self.forwards.range(Bucket(first)..Bucket(first + CHUNK));
             let forwards: Vec<_> = forwards.map(|(bucket, forward)| (*bucket, *forward)).collect();
@@ -262,7 +263,7 @@ impl Buckets {
             *bytes = *bytes + after.unwrap_or(0) - before.unwrap_or(0);
         }
         let ownership = state.ownership;
-        self.dirty.insert(chunk_of(bucket));
+        self.dirty |= 1 << chunk_of(bucket);
         ownership
     }
 
@@ -286,7 +287,7 @@ impl Buckets {
             self.served += 1;
             self.forwards.remove(&bucket);
         }
-        self.dirty.insert(chunk_of(bucket));
+        self.dirty |= 1 << chunk_of(bucket);
     }
 
     /// A bucket leaves for this group; its rows stay.

@@ -18,6 +18,7 @@
 //! | `libraries` | libraries of functions |
 //! | `databases` | keys of databases 1 to 15, counted |
 //! | `slot` | one key: found, written, removed, counted, with its place in the index of deadlines |
+//! | `foresight` | the keys of the next commands, fetched together |
 //! | `sweep` | removes what is due |
 //! | `moves`, `leaving`, `coming` | the steps of moves: told apart, at the source, at the destination |
 //! | `marks` | what changes in a bucket that is on the move |
@@ -42,6 +43,7 @@ mod dispatch;
 mod draft;
 mod expiry;
 mod fault;
+mod foresight;
 mod keepers;
 mod keyspace;
 mod layout;

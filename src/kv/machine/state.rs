@@ -7,6 +7,7 @@ use super::budget::Budget;
 use super::databases::Databases;
 use super::desk::Desk;
 use super::fault::{Answer, ApplyError, Fault, OpenError};
+use super::foresight::FORESEEN_COMMANDS;
 use super::layout::{Layout, due_deadline};
 use super::ledger::MoveLedger;
 use super::libraries::Functions;
@@ -262,23 +263,22 @@ impl Machine {
         }
         let mut replies = Vec::new();
         if !payload.is_empty() {
-            let reader = EntryReader::new(payload)?;
+            let mut reader = EntryReader::new(payload)?;
             self.meta.time = self.meta.time.max(reader.time());
             self.budget = Budget::of_level(reader.level());
             self.watches.begin(self.meta.time, reader.level());
             self.sweep(rows)?;
             self.tidy(rows, PER_ENTRY)?;
             self.sessions.expire(self.meta.time);
-            for record in reader {
-                match record? {
-                    Record::Command(command, session) => {
-                        replies.push(self.apply_once(rows, &command, session)?);
-                    }
-                    Record::Tick => self.tidy(rows, PER_TICK)?,
-                    Record::Move(record) => {
-                        self.clear_desk(rows);
-                        replies.push(Reply::encoded(&self.apply_move(rows, *record)?));
-                    }
+            let mut records = Vec::new();
+            loop {
+                records.extend(reader.by_ref().take(FORESEEN_COMMANDS));
+                if records.is_empty() {
+                    break;
+                }
+                self.foresee(rows, records.iter().flatten().filter_map(Record::command));
+                for record in records.drain(..) {
+                    replies.extend(self.apply_record(rows, record?)?);
                 }
             }
         }
@@ -286,6 +286,21 @@ impl Machine {
         self.meta.applied = index;
         self.budget = Budget::default();
         Ok(replies)
+    }
+
+    fn apply_record(
+        &mut self,
+        rows: &mut impl Rows,
+        record: Record,
+    ) -> Result<Option<Reply>, ApplyError> {
+        Ok(match record {
+            Record::Command(command, session) => Some(self.apply_once(rows, &command, session)?),
+            Record::Tick => self.tidy(rows, PER_TICK).map(|()| None)?,
+            Record::Move(record) => {
+                self.clear_desk(rows);
+                Some(Reply::encoded(&self.apply_move(rows, *record)?))
+            }
+        })
     }
 
     /// Carries a command out, unless it is the retry of a write that was.
@@ -373,14 +388,20 @@ impl Machine {
         now: UnixMillis,
     ) -> Vec<Reply> {
         let mut budget = Budget::default();
-        let read = |command| {
+        let mut read = |command| {
             let answer = budget
                 .admit(command)
                 .map_err(Fault::from)
                 .and_then(|()| self.answer(rows, command, now.max(self.meta.time)));
             reply_of(budget.answered(answer))
         };
-        commands.into_iter().map(read).collect()
+        let commands: Vec<_> = commands.into_iter().collect();
+        let mut replies = Vec::with_capacity(commands.len());
+        for some in commands.chunks(FORESEEN_COMMANDS) {
+            self.foresee(rows, some.iter().copied());
+            replies.extend(some.iter().copied().map(&mut read));
+        }
+        replies
     }
 
     /// Writes down what is kept in memory, so that the rows are all there is to know.

@@ -12,6 +12,10 @@ use bytes::Bytes;
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use std::hash::BuildHasher;
+use std::hint::black_box;
+
+/// A byte of each of the first cache lines of a row. The processor foresees further ones by itself.
+const WARMED: [usize; 4] = [0, 64, 128, 192];
 
 /// Where a row is, for as long as it stays.
 pub(super) type RowId = u32;
@@ -92,6 +96,19 @@ impl RowCache {
         let (id, _) = *self.index.find(spread(hash), is_it)?;
         self.rows[id as usize].is_used = true;
         Some(id)
+    }
+
+    /// Brings what it has of these keys into the processor's caches. Each of the three waits has a short loop of
+    /// its own, in which the processor goes on to the next keys meanwhile.
+    pub(super) fn warm(&self, keys: impl Iterator<Item = Vec<u8>>) {
+        let hashes: Vec<_> = keys.map(|key| self.hash(&key)).collect();
+        let found = |hash: u32| Some(self.index.find(spread(hash), |(_, other)| *other == hash)?.0);
+        let ids: Vec<_> = hashes.into_iter().filter_map(found).collect();
+        let rows: Vec<_> = ids.iter().map(|id| self.row(*id).buffer.as_slice()).collect();
+        for row in rows {
+            let last = row.len() - 1;
+            black_box(WARMED.iter().fold(0, |all, at| all ^ row[last.min(*at)]));
+        }
     }
 
     pub(super) fn row(&self, id: RowId) -> &Row {

@@ -16,8 +16,9 @@ use super::journal::{self, JournalCut};
 use super::layers::merged;
 use super::packed::{pack, unpack};
 use super::store::{Forgotten, OpenError, StateError, StateStats, StateStore, StateView};
-use super::tables::{Bound, Tables};
+use super::tables::{self, Bound, Tables};
 use super::unfinished;
+use super::unflushed::Unflushed;
 use crate::limits;
 use crate::store::background::come_last;
 use crate::store::home::free_bytes;
@@ -106,6 +107,7 @@ pub struct FjallStore {
     packs: Arc<AtomicBool>,
     /// Bytes written since the last rotation.
     memtable_bytes: AtomicU64,
+    unflushed: Unflushed,
     /// A round of reclaiming is asked for and waits until the active memtable can be handed over.
     is_reclaim_due: AtomicBool,
     journal_cut: Option<JournalCut>,
@@ -132,7 +134,9 @@ impl FjallStore {
         let stop = Arc::<AtomicBool>::default();
         let brake = Brake { dir: dir.to_path_buf(), stop: Arc::clone(&stop) };
         let (database, rows) = open_behind(dir, options, &brake)?;
-        let replayed = rows.tree.active_memtable().size();
+        let replayed = rows.tree.active_memtable();
+        let unflushed = Unflushed::new(options.memtable_bytes.min(limits::MEMTABLE_BYTES));
+        replayed.iter().for_each(|row| unflushed.add(tables::hash(&row.key.user_key)));
         let forgotten = Arc::clone(&options.forgotten);
         let tables = Tables::new(rows.clone(), bound(&database), forgotten, options.table_bytes);
         let compactor = Compactor::start(tables, options.reclaim_whole_bytes_max, stop)
@@ -144,7 +148,8 @@ impl FjallStore {
             memtable_bytes_max: options.memtable_bytes,
             level0_runs_max: options.level0_runs_max,
             packs: Arc::clone(&options.packs),
-            memtable_bytes: AtomicU64::new(replayed),
+            memtable_bytes: AtomicU64::new(replayed.size()),
+            unflushed,
             is_reclaim_due: AtomicBool::new(false),
             journal_cut,
             dir: dir.to_path_buf(),
@@ -242,7 +247,9 @@ impl FjallStore {
             return Ok(false);
         }
         self.memtable_bytes.store(0, Ordering::Relaxed);
-        self.rows.rotate_memtable().map_err(|error| fatal(&error))?;
+        if self.rows.rotate_memtable().map_err(|error| fatal(&error))? {
+            self.unflushed.sealed();
+        }
         self.compactor.wake();
         Ok(true)
     }
@@ -254,11 +261,12 @@ impl FjallStore {
 
 impl StateStore for FjallStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
-        self.rows
-            .get(key)
-            .map_err(|error| fatal(&error))?
-            .map(|value| given(key, &value))
-            .transpose()
+        let hash = tables::hash(key);
+        let value = match self.unflushed.may_have(hash) {
+            true => self.rows.get(key),
+            false => tables::flushed(&self.rows, key, hash).map_err(Into::into),
+        };
+        value.map_err(|error| fatal(&error))?.map(|value| given(key, &value)).transpose()
     }
 
     fn range(
@@ -276,6 +284,7 @@ impl StateStore for FjallStore {
         let packs = self.packs.load(Ordering::Relaxed);
         let mut bytes = 0;
         for (key, value) in merged(batches.iter().rev().map(AsRef::as_ref), &[]) {
+            self.unflushed.add(tables::hash(key));
             let value = value.bytes();
             match value {
                 Some(value) if packs => out.insert(&self.rows, key, pack(key, value).as_ref()),
@@ -297,6 +306,9 @@ impl StateStore for FjallStore {
     }
 
     fn maintain(&self) -> Result<(), StateError> {
+        if self.rows.sealed_memtable_count() == 0 {
+            self.unflushed.flushed();
+        }
         let is_short = free_bytes(&self.dir) < SHORT_BYTES;
         let parts = if is_short { MEMTABLE_PARTS_IN_NEED } else { 1 };
         let bytes = self.memtable_bytes.load(Ordering::Relaxed);

@@ -38,6 +38,7 @@ mod store;
 mod tables;
 mod thread;
 mod unfinished;
+mod unflushed;
 
 #[cfg(test)]
 mod tests;

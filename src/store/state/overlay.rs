@@ -365,6 +365,10 @@ impl Rows for Overlay {
         }
     }
 
+    fn foresee(&self, keys: &mut dyn Iterator<Item = Vec<u8>>) {
+        self.cache.borrow().warm(keys);
+    }
+
     fn put(&mut self, key: Vec<u8>, value: Bytes) {
         self.set(&key, Value::of(Some(&value)));
     }

@@ -22,7 +22,7 @@ use crate::limits::{self, TABLE_BYTES};
 use ::fjall::{AbstractTree, Keyspace, compaction::Leveled};
 use lsm_tree::compaction::{CompactionStrategy, MoveDown, PullDown};
 use lsm_tree::table::filter::standard_bloom::Builder;
-use lsm_tree::{InternalValue, SeqNo, Table, TableId, UserKey};
+use lsm_tree::{InternalValue, SeqNo, Table, TableId, UserKey, UserValue};
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fs;
@@ -84,9 +84,30 @@ impl Survey {
     }
 }
 
+/// By which the filters of tables know a key.
+pub(super) fn hash(key: &[u8]) -> u64 {
+    Builder::get_hash(key)
+}
+
+/// The value of a key that is in no memtable: the last step of lsm-tree's own `get`.
+pub(super) fn flushed(
+    rows: &Keyspace,
+    key: &[u8],
+    hash: u64,
+) -> lsm_tree::Result<Option<UserValue>> {
+    let version = rows.tree.current_version();
+    let runs = version.iter_levels().flat_map(|level| level.iter());
+    for table in runs.filter_map(|run| run.get_for_key(key)) {
+        if let Some(row) = table.get(key, SeqNo::MAX, hash)? {
+            return Ok((!row.is_tombstone()).then_some(row.value));
+        }
+    }
+    Ok(None)
+}
+
 /// Whether one of these has the key, whatever it says of it.
 fn has(runs: &[Sorted], key: &[u8]) -> lsm_tree::Result<bool> {
-    let hash = Builder::get_hash(key);
+    let hash = hash(key);
     for sorted in runs {
         let at = sorted.partition_point(|table| table.metadata.key_range.max().as_ref() < key);
         let table = sorted.get(at).filter(|table| table.metadata.key_range.contains_key(key));

@@ -1,0 +1,45 @@
+//! Tells the rows which keys the next commands name. Most of what a small command costs is waiting for memory, and
+//! for many keys together the processor waits once. Nothing depends on it but speed.
+
+use super::state::Machine;
+use crate::kv::command::Command;
+use crate::kv::hash::key_hash;
+use crate::rows::Rows;
+use crate::shard::bucket_of;
+use bytes::Bytes;
+
+/// So many commands are looked at together.
+pub(super) const FORESEEN_COMMANDS: usize = 64;
+/// Fewer keys gain less than it costs to name them twice.
+const KEYS_MIN: usize = 3;
+/// The rows of more would push each other out of the processor's caches.
+const KEYS_MAX: usize = 256;
+/// A longer key takes longer to hash than to wait for.
+const KEY_BYTES_MAX: usize = 128;
+
+impl Machine {
+    pub(super) fn foresee<'a>(
+        &self,
+        rows: &impl Rows,
+        mut commands: impl Iterator<Item = &'a Command>,
+    ) {
+        let mut keys: Vec<&Bytes> = Vec::with_capacity(FORESEEN_COMMANDS);
+        let mut fills = |key: &'a Bytes| {
+            if key.len() <= KEY_BYTES_MAX && keys.last() != Some(&key) {
+                keys.push(key);
+            }
+            keys.len() == KEYS_MAX
+        };
+        commands.any(|command| command.any_key(&mut fills));
+        if keys.len() < KEYS_MIN {
+            return;
+        }
+        // A short loop of its own for what waits for memory.
+        let buckets: Vec<_> = keys.iter().map(|key| bucket_of(key)).collect();
+        let epoch_of = |bucket: &_| self.buckets.get(*bucket).unwrap_or_default().epoch;
+        let epochs: Vec<_> = buckets.iter().map(epoch_of).collect();
+        rows.foresee(&mut keys.iter().zip(buckets).zip(epochs).map(|((key, bucket), epoch)| {
+            self.layout.data(bucket, epoch, key_hash(&self.meta.hash_key, key), key)
+        }));
+    }
+}
