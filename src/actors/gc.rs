@@ -43,6 +43,8 @@ const RECLAIM_SHARE: u64 = 8;
 /// well.
 const RECLAIM_LITTLE_BYTES: u64 = 256 * 1024 * 1024;
 const RECLAIM_LITTLE_MILLIS: u64 = 15 * 60_000;
+/// So many looks at everything take longer than an overlay keeps a delete from the store.
+const LOOKS_UNSTORED: usize = 5;
 /// The disk counts as roomy again this far above the watermark, bytes.
 const ROOMY_BYTES: u64 = limits::DISK_LOW_BYTES + limits::DISK_LOW_BYTES / 4;
 
@@ -66,6 +68,8 @@ pub(super) struct Gc {
     started_at: Option<MonoMillis>,
     /// The most that was alive since space was last given back.
     living_most: u64,
+    /// What was alive at the last looks.
+    living_lately: [u64; LOOKS_UNSTORED],
     room: Room,
 }
 
@@ -124,6 +128,13 @@ impl Gc {
             steps.push(GcStep::Reclaim);
         }
         steps
+    }
+
+    /// What the store may still take to be alive. To ask it for space earlier would be in vain.
+    fn stored(&mut self, living: u64) -> u64 {
+        self.living_lately.rotate_right(1);
+        self.living_lately[0] = living;
+        self.living_lately.into_iter().fold(0, u64::max)
     }
 
     /// Whether the disk has become fuller, or has room again.
@@ -230,7 +241,7 @@ impl GcWorker {
             now: shared.mono(),
             work: shared.work.load(Relaxed),
             forgotten: self.seed.live.so_far(),
-            living: shared.boards().values().map(|board| board.stats().bytes).sum(),
+            living: self.gc.stored(shared.boards().values().map(|board| board.stats().bytes).sum()),
             free,
         };
         for step in self.gc.step(seen) {
@@ -380,6 +391,12 @@ mod tests {
         assert!(!step(300_000, 100, low), "nothing new");
         assert!(step(301_000, 99, low), "every byte counts");
         assert!(!step(302_000, 98, low) && step(306_000, 98, low));
+    }
+
+    #[test]
+    fn deletes_count_once_the_store_has_them() {
+        let mut gc = Gc::default();
+        assert_eq!([5, 9, 1, 1, 1, 1, 1].map(|living| gc.stored(living)), [5, 9, 9, 9, 9, 9, 1]);
     }
 
     #[test]

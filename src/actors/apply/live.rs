@@ -23,7 +23,7 @@ pub struct Forgotten {
     pub times: u64,
     /// Times that it was a whole group, or what it held before a snapshot.
     pub groups: u64,
-    /// Bytes of keys and values that were forgotten with their buckets.
+    /// Bytes of keys and values that were forgotten with their buckets or trees.
     pub bytes: u64,
 }
 
@@ -36,7 +36,7 @@ pub struct GroupLife {
     pub epochs: Arc<Vec<Epoch>>,
     /// Which moves have marks that are not forgotten.
     pub marks: LiveMarks,
-    /// Bytes of keys and values that were forgotten with their buckets since the state was opened.
+    /// Bytes of keys and values that were forgotten with their buckets or trees since the state was opened.
     pub forgotten_bytes: u64,
 }
 

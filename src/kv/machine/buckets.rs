@@ -98,7 +98,7 @@ pub(super) struct Buckets {
     keys: u64,
     bytes: u64,
     served: u32,
-    /// Bytes of keys and values that were forgotten with their bucket's epoch, in this life.
+    /// Bytes of keys and values that were forgotten with their bucket's epoch or their tree, in this life.
     pub(super) forgotten: u64,
 }
 

@@ -449,7 +449,7 @@ impl Machine {
         self.moves.revision()
     }
 
-    /// Bytes of keys and values that were forgotten with their bucket's epoch since this state was opened.
+    /// Bytes of keys and values that were forgotten with their bucket's epoch or their tree since this state was opened.
     #[must_use]
     pub fn forgotten_bytes(&self) -> u64 {
         self.buckets.forgotten

@@ -34,6 +34,8 @@ pub(super) struct Trees {
     /// removed, no node is left before that. To look from there finds the same and takes no time: what was
     /// removed is in the way for as long as the store keeps it.
     passed: Passed,
+    /// Bytes of nodes that were removed since a tree was last gone whole.
+    removed: u64,
     dirty: bool,
 }
 
@@ -182,12 +184,15 @@ impl Machine {
             let to = part(tree + 1, 0);
             let from = later(part(tree, 0), &to, &self.trees.passed.nodes);
             let mut nodes = Vec::new();
-            rows.range(&from, &to, &mut |row, _| {
+            rows.range(&from, &to, &mut |row, value| {
+                self.trees.removed += value.len() as u64;
                 nodes.push(row.to_vec());
                 nodes.len() < left
             });
             if nodes.len() < left {
                 rows.delete(part(LIST, tree));
+                // Only now can its space be given back.
+                self.buckets.forgotten += std::mem::take(&mut self.trees.removed);
             }
             left -= nodes.len().max(1);
             if let Some(last) = nodes.last() {

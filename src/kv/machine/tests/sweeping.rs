@@ -73,6 +73,8 @@ fn what_was_removed_is_not_passed_over_again() {
         assert!(entries < nodes, "it does not end");
     }
     assert!(rows.rows.iter().all(|(row, value)| row[8] != 3 || value.is_none()), "nodes are left");
+    let forgotten = machine.forgotten_bytes();
+    assert!(forgotten > 660 * 100 * 31, "the space of only {forgotten} bytes is asked back");
     let passed = rows.passed.get();
     assert!(passed < 2 * nodes, "{passed} rows were passed over to remove {nodes} nodes");
 }
