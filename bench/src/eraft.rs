@@ -131,6 +131,15 @@ impl Dev {
         Ok(Dev { system, folder, programs: programs.clone(), port })
     }
 
+    /// What the tables of a node's state take on its disk.
+    pub fn table_bytes(&self, node: u16) -> u64 {
+        let within = |folder: PathBuf| fs::read_dir(folder).into_iter().flatten().flatten();
+        let keyspaces = within(self.folder.join(format!("node-{node}/data/state/keyspaces")));
+        let tables = keyspaces.flat_map(|keyspace| within(keyspace.path().join("tables")));
+        // Some go while they are looked at.
+        tables.filter_map(|table| Some(table.metadata().ok()?.len())).sum()
+    }
+
     /// The process of a node, as its pid file says now.
     pub fn process(&self, node: u16) -> Result<u32> {
         node_process(&self.folder, node)

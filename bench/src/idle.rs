@@ -3,8 +3,10 @@
 
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::Args;
+use tokio::io::AsyncWriteExt;
+use tokio::net::TcpStream;
 
 use crate::Place;
 use crate::eraft::{Dev, NODES, Programs};
@@ -23,12 +25,21 @@ pub struct Options {
     /// The most that a node may use, per cent of a core
     #[arg(long, default_value_t = 2.0)]
     bar: f64,
+    /// Clients that wait in BLPOP meanwhile; each takes an open file (`ulimit -n`)
+    #[arg(long, default_value_t = 0)]
+    waiting: usize,
 }
 
 /// Runs it.
 pub async fn run(place: &Place, options: &Options) -> Result<bool> {
     let work = Work::create(place)?;
     let dev = Dev::start(&Programs::find(place)?, work.path(), false).await?;
+    let mut waiting = Vec::new();
+    for (number, address) in (0..options.waiting).zip(dev.system.addresses.iter().cycle()) {
+        let mut client = TcpStream::connect(address).await?;
+        client.write_all(format!("BLPOP jobs:{} 0\r\n", number % 100).as_bytes()).await?;
+        waiting.push(client);
+    }
     tokio::time::sleep(Duration::from_secs_f64(options.settle)).await;
     let processes: Vec<u32> = (1..=NODES).map(|node| dev.process(node)).collect::<Result<_>>()?;
     let commits = async || -> Result<Vec<(u64, u64)>> {
@@ -39,6 +50,8 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
     tokio::time::sleep(Duration::from_secs_f64(options.seconds)).await;
     let after: Vec<f64> = processes.iter().map(|&p| cpu_seconds(p)).collect();
     let logs_after = commits().await?;
+    let waits = |client: &TcpStream| client.try_read(&mut [0]).is_err();
+    ensure!(waiting.iter().all(waits), "a client does not wait any more");
 
     let percent: Vec<f64> =
         before.iter().zip(&after).map(|(b, a)| (a - b) / options.seconds * 100.0).collect();

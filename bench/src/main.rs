@@ -23,6 +23,7 @@ mod process;
 mod report;
 mod requests;
 mod session;
+mod size;
 mod system;
 mod tails;
 mod workloads;
@@ -64,6 +65,8 @@ enum Command {
     Compare(compare::Options),
     /// The slowest writes at a steady rate, compactions included
     Tails(tails::Options),
+    /// A huge sorted set beside a small one, and its removal
+    Size(size::Options),
     /// What writers notice of a backup, and whether Redis loads it whole
     Backup(dumps::backup::Options),
     /// A restore beside as many SETs
@@ -117,6 +120,7 @@ async fn run(cli: Cli) -> anyhow::Result<bool> {
     match cli.command {
         Command::Compare(options) => compare::run(&cli.place, &options).await,
         Command::Tails(options) => tails::run(&cli.place, &options).await,
+        Command::Size(options) => size::run(&cli.place, &options).await,
         Command::Backup(options) => dumps::backup::run(&cli.place, &options).await,
         Command::Restore(options) => dumps::restore::run(&cli.place, &options).await,
         Command::Import(options) => dumps::import::run(&cli.place, &options).await,

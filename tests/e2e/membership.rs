@@ -85,25 +85,13 @@ fn a_replica_that_goes_gives_its_space_back() {
 fn wait_for_bytes(nodes: &Nodes, folder: &Path, what: &str, holds: impl Fn(u64) -> bool) {
     let deadline = Instant::now() + LIMIT;
     loop {
-        let bytes = bytes_in(folder);
+        let bytes = outside::bytes_in(folder);
         if holds(bytes) {
             return;
         }
         assert!(Instant::now() < deadline, "{what}: {bytes} bytes\n{}", nodes.node_logs());
         thread::sleep(Duration::from_millis(200));
     }
-}
-
-/// Of all files but the journal, which is used again and again, as far as they are there: some come and go.
-fn bytes_in(folder: &Path) -> u64 {
-    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
-    let bytes = entries.map(|entry| match entry.metadata() {
-        Ok(found) if found.is_dir() => bytes_in(&entry.path()),
-        Ok(_) if entry.path().extension().is_some_and(|kind| kind == "jnl") => 0,
-        Ok(found) => found.len(),
-        Err(_) => 0,
-    });
-    bytes.sum()
 }
 
 /// Changes the wish, and waits until it is so.

@@ -2,7 +2,7 @@
 //! and fails on any such line.
 
 use std::fs;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
@@ -139,4 +139,16 @@ impl Drop for Redis {
             keeper.dismiss();
         }
     }
+}
+
+/// Of all files but the journal, which is used again and again, as far as they are there: some come and go.
+pub(crate) fn bytes_in(folder: &Path) -> u64 {
+    let entries = fs::read_dir(folder).into_iter().flatten().flatten();
+    let bytes = entries.map(|entry| match entry.metadata() {
+        Ok(found) if found.is_dir() => bytes_in(&entry.path()),
+        Ok(_) if entry.path().extension().is_some_and(|kind| kind == "jnl") => 0,
+        Ok(found) => found.len(),
+        Err(_) => 0,
+    });
+    bytes.sum()
 }

@@ -133,7 +133,8 @@ fn flow(length: Duration, kill_every: Option<Duration>) {
                 (1..=NODES).map(|node| resident_bytes(cluster.process(node)) >> 20).collect();
             let at = began.elapsed();
             let rate = (now - before.0) as f64 / (at - before.1).as_secs_f64();
-            outside::say(&format!("{:.0} s: {rate:.0} jobs/s, {memory:?} MiB", at.as_secs_f64()));
+            let (seconds, disk) = (at.as_secs(), outside::bytes_in(&cluster.folder) >> 20);
+            outside::say(&format!("{seconds} s: {rate:.0} jobs/s, {memory:?} MiB, {disk} on disk"));
             before = (now, at);
         }
         stop.store(true, Relaxed);
