@@ -39,6 +39,11 @@ pub trait Host {
     /// A variable that is neither the script's nor Lua's.
     fn global(&mut self, name: &[u8]) -> Option<Value>;
 
+    /// Whether the script finds none of Lua's variables, and fails on a field that a library lacks.
+    fn is_bare(&self) -> bool {
+        false
+    }
+
     /// Whether a function is to be called when the script has run, with the lists as its arguments.
     fn runs_library(&self) -> bool {
         false
@@ -635,17 +640,14 @@ impl<'h> Vm<'h> {
         let Value::Text(text) = name else { return Ok(Value::Nil) };
         let text = text.bytes().clone();
         let found = match text.as_ref() {
+            name if self.host.is_bare() => self.host.global(name),
             b"_G" => Some(Value::Table(self.globals.clone())),
             name => match library::global(self, name)? {
                 Some(found) => Some(found),
                 None => self.host.global(name),
             },
         };
-        let Some(found) = found else {
-            let name = String::from_utf8_lossy(&text);
-            let text = format!("Script attempted to access nonexistent global variable '{name}'");
-            return Err(text.into());
-        };
+        let Some(found) = found else { return Err(nonexistent(&text)) };
         self.globals.loosen();
         self.globals.set(name.clone(), found.clone())?;
         if text == "_G" {
@@ -657,6 +659,11 @@ impl<'h> Vm<'h> {
         self.globals.fix();
         Ok(found)
     }
+}
+
+fn nonexistent(name: &[u8]) -> Trouble {
+    let name = String::from_utf8_lossy(name);
+    format!("Script attempted to access nonexistent global variable '{name}'").into()
 }
 
 impl Machine for Vm<'_> {
@@ -689,8 +696,12 @@ impl Machine for Vm<'_> {
             return Ok(meta.clone());
         }
         let name = Value::Text(Text::new(&self.meter, "string")?);
-        let found = self.globals.get(&name);
-        let texts = if matches!(found, Value::Nil) { self.global(&name)? } else { found };
+        let texts = match self.globals.get(&name) {
+            // Texts have their methods all the same.
+            _ if self.host.is_bare() => library::global(self, b"string")?.unwrap_or_default(),
+            Value::Nil => self.global(&name)?,
+            found => found,
+        };
         let meta = Table::new(&self.meter)?;
         meta.set_name("__index", texts)?;
         meta.fix();

@@ -62,7 +62,7 @@ pub(super) static REDIS_OF_FUNCTIONS: Library =
     Library { functions: functions!([], ["register_function"]), ..REDIS };
 
 /// Eight bits for each part of [`REDIS_VERSION`].
-const REDIS_VERSION_NUMBER: f64 = {
+pub(super) const REDIS_VERSION_NUMBER: f64 = {
     let (text, mut number, mut part, mut at) = (REDIS_VERSION.as_bytes(), 0_u32, 0, 0);
     while at < text.len() {
         if text[at] == b'.' {

@@ -1,6 +1,6 @@
 //! What operators do with values: fields, arithmetic, comparison, joining, and what metatables say of them.
 
-use super::{LONG, METAS_MAX, Vm};
+use super::{LONG, METAS_MAX, Vm, nonexistent};
 use crate::lua::code::{Arithmetic, Register};
 use crate::lua::number;
 use crate::lua::value::{Machine as _, Text, Trouble, Value};
@@ -22,7 +22,12 @@ impl Vm<'_> {
             }
         }
         if let Value::Library(library) = object {
-            return Ok(library.get(&self.meter, key)?);
+            return match (library.get(&self.meter, key)?, key) {
+                (Value::Nil, Value::Text(name)) if self.host.is_bare() => {
+                    Err(nonexistent(name.bytes()))
+                }
+                (found, _) => Ok(found),
+            };
         }
         if !matches!(object, Value::Table(_) | Value::Text(_)) {
             let what = self.described(base + usize::from(from), object);
