@@ -28,7 +28,7 @@ const LINES: [&str; 19] = [
     "HPEXPIRE,{k}h,3,FIELDS,1,a",
     "DUMP,{k}h",
     "RESTORE,{k}i,0,?",
-    "FUNCTION,LOAD,#!lua name=l\nredis.register_function{function_name='f'; flags={'no-writes'}; callback=type}",
+    "FUNCTION,LOAD,#!lua name=l\nredis.register_function{function_name='f'; flags={'no-writes'}; callback=function(k) return type(k) end}",
     "FUNCTION,DUMP",
     "FUNCTION,RESTORE,?,REPLACE",
     "FCALL,f,0",

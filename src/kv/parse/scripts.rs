@@ -4,6 +4,7 @@ use super::arguments::{Answer, integer, is, keys, shown};
 use super::parsed::{Parsed, Resolved};
 use super::parts::fitting;
 use crate::kv::functions::{FunctionCommand, Policy};
+use crate::kv::script::library;
 use crate::kv::spec::{Name, help};
 use crate::kv::{Command, Digest, Eval, Prepared, Reply, ReplyError, ScriptCommand};
 use bytes::Bytes;
@@ -83,6 +84,7 @@ fn function(found: Resolved, words: &[Bytes]) -> Answer<Parsed> {
             if let Some(other) = options.iter().find(|option| !is(option, "REPLACE")) {
                 return Err(ReplyError::err(format!("Unknown option given: {}", shown(other))));
             }
+            library::check(text)?;
             let policy = if options.is_empty() { Policy::Append } else { Policy::Replace };
             FunctionCommand::Load(text.clone(), policy)
         }

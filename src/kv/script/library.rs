@@ -1,12 +1,13 @@
 //! The text of a library of functions: its first line, and what it registers when it runs.
 
-use super::host::REDIS_OF_FUNCTIONS;
+use super::host::{REDIS_OF_FUNCTIONS, REDIS_VERSION_NUMBER};
 use super::registry::{Registry, check_name};
 use super::{FUNCTION_SOURCE, LIMITS, told};
+use crate::kv::REDIS_VERSION;
 use crate::kv::eval::SCRIPT_BYTES_MAX;
 use crate::kv::functions::Library;
 use crate::kv::reply::ReplyError;
-use crate::lua::{Host, Limits, Meter, Run, Script, Trouble, Value};
+use crate::lua::{self, Constant, Host, Limits, Meter, Native, Run, Script, Trouble, Value};
 use bytes::Bytes;
 use std::rc::Rc;
 
@@ -15,6 +16,28 @@ use std::rc::Rc;
 const LOAD_LIMITS: Limits = Limits { steps: LIMITS.steps / 20, ..LIMITS };
 /// The same for all libraries of one dump.
 pub(in crate::kv) const RESTORE_STEPS_MAX: u64 = LIMITS.steps;
+/// Steps of a [`check`], besides one for each byte: a port must not spend long on a short request.
+const CHECK_STEPS: u64 = 10_000;
+
+/// All that Redis shows a library while it loads.
+static BARE_REDIS: lua::Library = lua::Library {
+    name: "redis",
+    functions: &[
+        Native { name: "log", run: |_, _| Ok(Vec::new()) },
+        Native {
+            name: "register_function",
+            run: |machine, arguments| machine.ask_host("register_function", arguments.list),
+        },
+    ],
+    constants: &[
+        ("LOG_DEBUG", Constant::Number(0.0)),
+        ("LOG_VERBOSE", Constant::Number(1.0)),
+        ("LOG_NOTICE", Constant::Number(2.0)),
+        ("LOG_WARNING", Constant::Number(3.0)),
+        ("REDIS_VERSION", Constant::Text(REDIS_VERSION)),
+        ("REDIS_VERSION_NUM", Constant::Number(REDIS_VERSION_NUMBER)),
+    ],
+};
 
 /// The name of a library, and its instructions.
 pub(in crate::kv) fn compile(text: &[u8]) -> Result<(Bytes, Script), ReplyError> {
@@ -52,6 +75,19 @@ fn name_of(line: &str) -> Result<Bytes, String> {
     Ok(Bytes::copy_from_slice(name))
 }
 
+/// Refuses a library that asks for more than [`BARE_REDIS`] while it loads; all other faults are left
+/// to [`load`]. That one shows it all of Lua, and must go on so: logs and rows hold such libraries.
+pub(in crate::kv) fn check(text: &[u8]) -> Result<(), ReplyError> {
+    let Ok((_, script)) = compile(text) else { return Ok(()) };
+    let mut loading = Loading { is_bare: true, ..Loading::default() };
+    let limits = Limits { steps: CHECK_STEPS + text.len() as u64, ..LOAD_LIMITS };
+    let run = Run { name: FUNCTION_SOURCE, lists: &[], seed: 0, limits };
+    match script.run(&mut loading, &run, |result| result.err().map(told)) {
+        Some((why, _)) if why.contains("nonexistent global variable") => Err(not_registered(&why)),
+        _ => Ok(()),
+    }
+}
+
 /// Runs a library to learn its functions, and the steps that this takes.
 pub(in crate::kv) fn load(text: &Bytes, script: &Script) -> Result<(Library, u64), ReplyError> {
     let mut loading = Loading::default();
@@ -61,9 +97,9 @@ pub(in crate::kv) fn load(text: &Bytes, script: &Script) -> Result<(Library, u64
         trouble => Some(told(trouble).0),
     });
     if let Some(trouble) = trouble {
-        return Err(ReplyError::err(format!("Error registering functions: {trouble}")));
+        return Err(not_registered(&trouble));
     }
-    let Loading { registry, meter } = loading;
+    let Loading { registry, meter, .. } = loading;
     if registry.functions.is_empty() {
         return Err(ReplyError::err("No functions registered"));
     }
@@ -72,17 +108,28 @@ pub(in crate::kv) fn load(text: &Bytes, script: &Script) -> Result<(Library, u64
     Ok((Library { text: text.clone(), functions: functions.collect() }, steps))
 }
 
+fn not_registered(why: &str) -> ReplyError {
+    ReplyError::err(format!("Error registering functions: {why}"))
+}
+
 /// All that a library finds while it is loaded.
 #[derive(Default)]
 struct Loading {
     registry: Registry,
     /// Known once it has registered a function.
     meter: Option<Rc<Meter>>,
+    /// For a [`check`].
+    is_bare: bool,
 }
 
 impl Host for Loading {
     fn global(&mut self, name: &[u8]) -> Option<Value> {
-        (name == b"redis").then_some(Value::Library(&REDIS_OF_FUNCTIONS))
+        let redis = if self.is_bare { &BARE_REDIS } else { &REDIS_OF_FUNCTIONS };
+        (name == b"redis").then_some(Value::Library(redis))
+    }
+
+    fn is_bare(&self) -> bool {
+        self.is_bare
     }
 
     fn call(
@@ -93,5 +140,17 @@ impl Host for Loading {
     ) -> Result<Vec<Value>, Trouble> {
         self.meter = Some(meter.clone());
         self.registry.answer(meter, name, &arguments)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_port_refuses_still_loads_from_a_log() {
+        let text = Bytes::from("#!lua name=l\nredis.register_function('f', math.floor)");
+        assert!(check(&text).is_err());
+        assert!(load(&text, &compile(&text).unwrap().1).is_ok());
     }
 }
