@@ -16,6 +16,7 @@
 use super::filter::KEPT_FREE_BYTES;
 use super::reclaim;
 use super::tables::{Share, Tables};
+use super::trickle;
 use crate::limits;
 use crate::store::background::come_last;
 use ::fjall::compaction::Leveled;
@@ -23,7 +24,7 @@ use lsm_tree::TableId;
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel};
+use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
@@ -60,7 +61,7 @@ pub(super) fn idle_strategy() -> Leveled {
 pub(super) struct Compactor {
     wake: Option<SyncSender<()>>,
     shared: Arc<Shared>,
-    thread: Option<JoinHandle<()>>,
+    threads: Vec<JoinHandle<()>>,
 }
 
 struct Shared {
@@ -83,14 +84,18 @@ impl Compactor {
         let (failure, is_asked, rounds) = (OnceLock::new(), false.into(), 0.into());
         let shared = Arc::new(Shared { failure, stop, is_asked, rounds });
         let (wake, woken) = sync_channel(1);
+        let ((busy, told), rows) = (channel(), tables.keyspace());
+        let trickler = std::thread::Builder::new().name("trickle".to_string());
+        let trickler = trickler.spawn(move || trickle::run(&rows, &told))?;
         let its = Arc::clone(&shared);
         let thread = std::thread::Builder::new().name("compact".to_string()).spawn(move || {
             come_last();
             let looked_at = tables.next_id();
             let (shared, round, is_full) = (&*its, None, false);
-            Worker { tables, whole_bytes_max, shared, round, looked_at, is_full }.run(&woken);
+            Worker { tables, whole_bytes_max, shared, round, looked_at, is_full }
+                .run(&woken, &busy);
         })?;
-        Ok(Self { wake: Some(wake), shared, thread: Some(thread) })
+        Ok(Self { wake: Some(wake), shared, threads: vec![thread, trickler] })
     }
 
     /// A memtable was handed over to be flushed, or somebody waits for level 0 to shrink.
@@ -122,7 +127,7 @@ impl Drop for Compactor {
     fn drop(&mut self) {
         self.shared.stop.store(true, Ordering::Release);
         self.wake = None;
-        if let Some(thread) = self.thread.take() {
+        for thread in self.threads.drain(..) {
             let _ = thread.join();
         }
     }
@@ -168,9 +173,12 @@ struct Worker<'a> {
 }
 
 impl Worker<'_> {
-    fn run(mut self, woken: &Receiver<()>) {
+    /// `busy` hears whether tables may be written.
+    fn run(mut self, woken: &Receiver<()>, busy: &Sender<bool>) {
         loop {
+            let _ = busy.send(true);
             let step = self.step();
+            let _ = busy.send(self.tables.is_flushing());
             if self.shared.stop.load(Ordering::Acquire) {
                 return;
             }

@@ -37,6 +37,7 @@ mod shadow;
 mod store;
 mod tables;
 mod thread;
+mod trickle;
 mod unfinished;
 mod unflushed;
 

@@ -141,6 +141,10 @@ impl Tables {
         Self { rows, bound, forgotten, table_bytes, orphans: Cell::new(None) }
     }
 
+    pub(super) fn keyspace(&self) -> Keyspace {
+        self.rows.clone()
+    }
+
     /// Bytes of all tables.
     pub(super) fn bytes(&self) -> u64 {
         self.rows.disk_space()
