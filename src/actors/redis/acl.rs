@@ -3,7 +3,7 @@
 use super::caller::Caller;
 use super::settings::{self, Plan};
 use crate::actors::policy::Policy;
-use crate::kv::acl::{DEFAULT_USER, User};
+use crate::kv::acl::{DEFAULT_USER, Denial, User};
 use crate::kv::parse::{AclCommand, resolve};
 use crate::kv::spec::lookup;
 use crate::kv::{Reply, ReplyError};
@@ -85,8 +85,11 @@ fn dry_run(user: &User, words: &[Bytes]) -> Result<Reply, ReplyError> {
     if let Some(name) = words.first().filter(|name| lookup(name).is_none()) {
         return Err(not_found("Command", name));
     }
-    Ok(match user.rights().check(resolve(words)?, words) {
+    let found = resolve(words)?;
+    Ok(match user.rights().check(found, words) {
         Ok(()) => Reply::Ok,
+        // As in Redis: it fails whoever sends it.
+        Err(Denial::Key(..)) if found.spec().counts_too_many(words) => Reply::Ok,
         Err(denial) => Reply::text(denial.explained(user.rights().user())),
     })
 }

@@ -22,6 +22,8 @@ use std::rc::Rc;
 const LEVEL_ALWAYS_KNOWN: u32 = 6;
 /// From this feature level on scripts are refused what Redis 7.2 refuses them, which WAIT is not.
 const REFUSALS_LEVEL: u32 = 8;
+/// From this one on a function that registers another is told what Redis tells it.
+const UNREGISTERED_LEVEL: u32 = 9;
 
 /// What scripts and functions both find, with those of one of them in their places: `pairs` shows the order.
 macro_rules! functions {
@@ -367,6 +369,9 @@ impl Host for Redis<'_> {
                 return refuse(
                     "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.",
                 );
+            }
+            ("register_function", _) if self.keeper.level() >= UNREGISTERED_LEVEL => {
+                return Err("attempt to call field 'register_function' (a nil value)".into());
             }
             ("register_function", _) => {
                 return refuse(

@@ -285,6 +285,15 @@ impl Spec {
         all | if self.is(flag::FAST) { category::FAST } else { category::SLOW }
     }
 
+    /// Whether these words announce more keys than they have.
+    #[must_use]
+    pub fn counts_too_many(&self, words: &[Bytes]) -> bool {
+        self.keys.iter().filter(|keys| keys.is_counted).any(|keys| {
+            let counted = words.get(usize::from(keys.first)).and_then(|word| number::integer(word));
+            counted > i64::try_from(keys.positions(words).count()).ok()
+        })
+    }
+
     /// The flags' names.
     pub fn flag_names(&self) -> impl Iterator<Item = &'static str> {
         let are_movable = self.keys.iter().any(|keys| keys.is_counted || keys.behind.is_some());

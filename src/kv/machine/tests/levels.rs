@@ -29,6 +29,16 @@ fn scripts_are_answered_as_in_redis() {
 }
 
 #[test]
+fn a_function_registers_none() {
+    let mut replica = Replica::new();
+    let text =
+        "#!lua name=l\nredis.register_function('f', function() redis.register_function() end)";
+    replica.run_at(8, &FunctionCommand::Load(b(text), Policy::Append).into());
+    let refusals = [8, 9].map(|level| replica.run_at(level, &parsed(&["FCALL", "f", "0"])));
+    assert_eq!(refusals.map(|it| error(&it).contains("a nil value")), [false, true]);
+}
+
+#[test]
 fn the_libraries_of_a_dump_share_their_steps() {
     let (mut replica, mut writer) = (Replica::new(), rdb::Writer::default());
     for at in 0..30 {
