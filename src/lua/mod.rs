@@ -93,7 +93,7 @@ impl Script {
 
     fn as_library(&self, vm: &mut vm::Vm<'_>, run: &Run<'_>) -> Result<Vec<Value>, Trouble> {
         self.results(vm)?;
-        let callee = vm.callee().ok_or("the library has not registered the function this time")?;
+        let callee = vm.callee()?;
         let lists = run.lists.iter().map(|(_, words)| list(vm.meter(), words));
         let lists = lists.collect::<Result<_, _>>()?;
         vm.call(&callee, lists)

@@ -9,7 +9,7 @@ use super::code::{self, ALL, Comparison, Op, Outer, ROW, Register};
 use super::library;
 use super::meter::{Excess, Meter};
 use super::value::{
-    Arguments, Body, Code, Function, Machine, Native, Shared, Table, Text, Trouble, Value,
+    Arguments, Body, Code, Function, Library, Machine, Native, Shared, Table, Text, Trouble, Value,
 };
 use crate::chance::Chance;
 use operations::{as_number, calculated};
@@ -51,6 +51,11 @@ pub trait Host {
 
     /// That function.
     fn callee(&mut self) -> Option<Value> {
+        None
+    }
+
+    /// What that function finds in place of the variable of this library's name.
+    fn library_of_callee(&self) -> Option<&'static Library> {
         None
     }
 
@@ -140,8 +145,13 @@ impl<'h> Vm<'h> {
         })
     }
 
-    pub(super) fn callee(&mut self) -> Option<Value> {
-        self.host.callee()
+    pub(super) fn callee(&mut self) -> Result<Value, Trouble> {
+        if let Some(library) = self.host.library_of_callee() {
+            self.globals.loosen();
+            self.globals.set_name(library.name, Value::Library(library))?;
+            self.globals.fix();
+        }
+        Ok(self.host.callee().ok_or("the library has not registered the function this time")?)
     }
 
     pub(super) fn globals(&self) -> &Table {

@@ -15,7 +15,7 @@
 //! | 6 | DUMP, RESTORE; backups: `Command::Save`, `Work::Hold` |
 //! | 7 | bitmaps, HyperLogLog, geo, fields that expire; `Command::Call`, `Limited`, `ScriptCommand::Function`, `Item::Functions`; entries of version 5; `ConfigCommand::Help`; `AdminRequest::Vitals`, `Samples` between nodes; users and settings: `ConfigCommand::Configure`, `ConfigQuery::WithSettings`, tables with settings; `PeerMessage::Ports` |
 //! | 8 | entries of version 6; `Command::Traced`, `ClusterWide::Swap`, `Reply::BigNumber`; WAIT in scripts, ranges of names among different scores, draws of HRANDFIELD, a limit for FUNCTION RESTORE; `PortMessage::Use`; REPLCONF, SYNC |
-//! | 9 | entries of version 7; the error of `redis.register_function` within a call |
+//! | 9 | entries of version 7; no `redis.register_function` within a call |
 
 /// The newest level that this program knows.
 pub const LEVEL_NEWEST: u32 = 9;

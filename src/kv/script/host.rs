@@ -22,8 +22,8 @@ use std::rc::Rc;
 const LEVEL_ALWAYS_KNOWN: u32 = 6;
 /// From this feature level on scripts are refused what Redis 7.2 refuses them, which WAIT is not.
 const REFUSALS_LEVEL: u32 = 8;
-/// From this one on a function that registers another is told what Redis tells it.
-const UNREGISTERED_LEVEL: u32 = 9;
+/// From this one on a function that is called finds [`REDIS_OF_CALLS`].
+const CALLS_LEVEL: u32 = 9;
 
 /// What scripts and functions both find, with those of one of them in their places: `pairs` shows the order.
 macro_rules! functions {
@@ -62,6 +62,9 @@ static REDIS: Library = Library {
 /// The same for libraries of functions.
 pub(super) static REDIS_OF_FUNCTIONS: Library =
     Library { functions: functions!([], ["register_function"]), ..REDIS };
+
+/// The same once a library has run.
+static REDIS_OF_CALLS: Library = Library { functions: functions!([], []), ..REDIS };
 
 /// Eight bits for each part of [`REDIS_VERSION`].
 pub(super) const REDIS_VERSION_NUMBER: f64 = {
@@ -314,6 +317,10 @@ impl Host for Redis<'_> {
         self.function.is_some()
     }
 
+    fn library_of_callee(&self) -> Option<&'static Library> {
+        (self.keeper.level() >= CALLS_LEVEL).then_some(&REDIS_OF_CALLS)
+    }
+
     fn callee(&mut self) -> Option<Value> {
         let name = self.function?.to_ascii_lowercase();
         self.registry.take()?.functions.remove(&name).map(|(_, callback)| callback)
@@ -369,9 +376,6 @@ impl Host for Redis<'_> {
                 return refuse(
                     "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.",
                 );
-            }
-            ("register_function", _) if self.keeper.level() >= UNREGISTERED_LEVEL => {
-                return Err("attempt to call field 'register_function' (a nil value)".into());
             }
             ("register_function", _) => {
                 return refuse(
