@@ -51,8 +51,15 @@ impl Counters {
             let identity = Identity::load(&self.nodes.certs.join("client"), Role::Client);
             let identity = identity.expect("it was made");
             let options = ClientOptions { timeout: Duration::from_secs(30), ..Default::default() };
-            let client = Client::connect(self.nodes.endpoints(), &identity, options).await;
-            let client = client.expect("all is well yet");
+            // The first fault may be faster.
+            let client = loop {
+                let is_well = stop.told();
+                match Client::connect(self.nodes.endpoints(), &identity, options.clone()).await {
+                    Ok(client) => break client,
+                    Err(trouble) => assert!(!is_well, "{trouble}"),
+                }
+                tokio::time::sleep(Duration::from_millis(100)).await;
+            };
             for count in 0.. {
                 if stop.told() {
                     return;
@@ -102,7 +109,11 @@ impl Counters {
         let number = |key: String| client.command(&["INCRBY", &key, "0"]).integer() as u64;
         let sum: u64 = (0..KEYS).map(|count| self.key(count)).map(number).sum();
         let (kind, most) = (self.kind, self.done + self.perhaps);
-        assert!((self.done..=most).contains(&sum), "{kind:?}: {} to {most} are {sum}", self.done);
+        assert!(
+            (self.done..=most).contains(&sum),
+            "violation: {kind:?}: {} to {most} are {sum}",
+            self.done
+        );
     }
 
     pub(crate) fn told(&self) -> String {

@@ -10,6 +10,7 @@ use crate::delay::{TUN, delay};
 use crate::docker::Cluster;
 use crate::network::{Fate, disturb, everybody, heal};
 use crate::nodes::NODES;
+use crate::oversleep::oversleep;
 use crate::shell::run;
 
 /// A group that gives all its buckets away, and takes its share again.
@@ -24,7 +25,7 @@ enum Fault {
     KillAll,
     /// A node is told to stop, and comes back.
     Restart,
-    /// A process stands still for a while.
+    /// A process stands still for a while; then a leader does, until it is replaced.
     Pause,
     /// A node is alone.
     Alone,
@@ -185,6 +186,7 @@ impl Nemesis {
                 self.cluster.halt(node);
                 self.wait();
                 self.cluster.resume(node);
+                oversleep(&self.cluster);
             }
             Fault::Alone | Fault::Deaf | Fault::Link | Fault::Loss => self.part(fault, node),
             Fault::Delay => {

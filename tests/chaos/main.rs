@@ -26,6 +26,7 @@ mod ledger;
 mod linearizability;
 mod network;
 mod nodes;
+mod oversleep;
 mod pairs;
 mod queue;
 #[path = "../e2e/reply.rs"]
@@ -40,7 +41,7 @@ mod shell;
 mod stop;
 
 use std::path::PathBuf;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -96,8 +97,15 @@ fn main() {
     if arguments.control.is_none() {
         return run(&arguments, seed);
     }
-    let found = std::panic::catch_unwind(|| run(&arguments, seed)).is_err();
-    assert!(found, "the bug was not noticed");
+    // Only a broken promise counts, not whatever else may end a run.
+    static IS_NOTICED: AtomicBool = AtomicBool::new(false);
+    let print = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        IS_NOTICED.fetch_or(panic.to_string().contains("violation: "), Ordering::Relaxed);
+        print(panic);
+    }));
+    let _ = std::panic::catch_unwind(|| run(&arguments, seed));
+    assert!(IS_NOTICED.load(Ordering::Relaxed), "the bug was not noticed");
     println!("the bug was noticed after {} s", begun.elapsed().as_secs());
 }
 

@@ -52,7 +52,7 @@ impl Pairs {
         let reply = exec(client, RAISE);
         match &reply {
             Ok(Reply::Array(both)) => {
-                assert_eq!(both[0].integer(), both[1].integer());
+                assert_eq!(both[0].integer(), both[1].integer(), "violation: raised apart");
                 self.highest.fetch_max(both[0].integer() as u64, Ordering::Relaxed);
                 self.done.fetch_add(1, Ordering::Relaxed);
             }
@@ -70,7 +70,7 @@ impl Pairs {
             (self.done.load(Ordering::Relaxed), self.perhaps.load(Ordering::Relaxed));
         assert!(
             (done..=done + perhaps).contains(&number),
-            "{done} to {} are {number}",
+            "violation: {done} to {} are {number}",
             done + perhaps
         );
     }
@@ -83,12 +83,12 @@ impl Pairs {
     fn look(&self, client: &mut Client) -> Option<u64> {
         let before = self.highest.load(Ordering::Relaxed);
         let Reply::Array(both) = exec(client, LOOK).ok()? else { return Some(0) };
-        assert_eq!(both[0].to_string(), both[1].to_string(), "they were raised together");
+        assert_eq!(both[0].to_string(), both[1].to_string(), "violation: seen apart");
         let number = match &both[0] {
             Reply::Nil => 0,
             text => text.text().parse().expect("a number"),
         };
-        assert!(number >= before, "{number} was read after {before} had been told");
+        assert!(number >= before, "violation: {number} was read after {before} had been told");
         self.highest.fetch_max(number, Ordering::Relaxed);
         Some(number)
     }

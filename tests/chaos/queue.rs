@@ -70,7 +70,10 @@ impl Queue {
             match &reply {
                 Ok(Reply::Array(pair)) => {
                     let token = pair[1].text();
-                    assert!(heard.taken.insert(token.clone()), "{token} was taken twice");
+                    assert!(
+                        heard.taken.insert(token.clone()),
+                        "violation: {token} was taken twice"
+                    );
                 }
                 Ok(Reply::Nil) => {}
                 Ok(Reply::Error(text)) if text.contains("(not done)") => {}
@@ -90,20 +93,20 @@ impl Queue {
         for token in left {
             assert!(
                 there.insert(token.clone()),
-                "{token} is there, and was taken or is there twice"
+                "violation: {token} is there, and was taken or is there twice"
             );
         }
         let lost: Vec<_> = heard.put.difference(&there).collect();
         assert!(
             lost.len() <= heard.perhaps_taken,
-            "{} of {} are lost, and {} may have been taken unheard: {lost:?}",
+            "violation: {} of {} are lost, and {} may have been taken unheard: {lost:?}",
             lost.len(),
             heard.put.len(),
             heard.perhaps_taken
         );
         let invented =
             there.iter().find(|one| !heard.put.contains(*one) && !heard.perhaps_put.contains(*one));
-        assert_eq!(invented, None, "nobody put this there");
+        assert_eq!(invented, None, "violation: nobody put this there");
         self.judged = heard.put.len();
     }
 

@@ -68,7 +68,9 @@ impl Ledger {
                 history.push(read);
                 match close(history, text) {
                     Verdict::Linearizable => {}
-                    Verdict::Violation(violation) => panic!("{violation}\n{}", nodes.node_logs()),
+                    Verdict::Violation(violation) => {
+                        panic!("violation: {violation}\n{}", nodes.node_logs())
+                    }
                     Verdict::Unknown { key } => panic!("the history of {key} is too hard to judge"),
                 }
             }
