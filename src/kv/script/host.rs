@@ -1,6 +1,7 @@
 //! `redis`, as a script finds it.
 
 use super::Keeper;
+use super::offers::{REDIS, REDIS_OF_CALLS, REDIS_OF_FUNCTIONS};
 use super::registry::Registry;
 use super::values::Maker;
 use crate::chance::Chance;
@@ -12,8 +13,8 @@ use crate::kv::eval::{Digest, Eval, Prepared};
 use crate::kv::parse::{self, ConnectionCommand, Parsed, ServerCommand, across, chosen};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::{Found, Name, Spec, flag, lacks_subcommand, lookup, lookup_subcommand};
-use crate::kv::{News, REDIS_VERSION, number};
-use crate::lua::{Constant, Host, Library, Meter, Native, Text, Trouble, Value};
+use crate::kv::{News, number};
+use crate::lua::{Host, Library, Meter, Text, Trouble, Value};
 use bytes::Bytes;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -24,61 +25,6 @@ const LEVEL_ALWAYS_KNOWN: u32 = 6;
 const REFUSALS_LEVEL: u32 = 8;
 /// From this one on a function that is called finds [`REDIS_OF_CALLS`].
 const CALLS_LEVEL: u32 = 9;
-
-/// What scripts and functions both find, with those of one of them in their places: `pairs` shows the order.
-macro_rules! functions {
-    ([$($middle:literal),*], [$($last:literal),*]) => {
-        functions!(
-            "call", "pcall", "error_reply", "status_reply", "sha1hex", "log", "setresp", "acl_check_cmd",
-            $($middle,)* "set_repl" $(, $last)*
-        )
-    };
-    ($($name:literal),*) => {
-        &[$(Native {
-            name: $name,
-            run: |machine, arguments| machine.ask_host($name, arguments.list),
-        }),*]
-    };
-}
-
-static REDIS: Library = Library {
-    name: "redis",
-    functions: functions!(["breakpoint", "debug", "replicate_commands"], []),
-    constants: &[
-        ("LOG_DEBUG", Constant::Number(0.0)),
-        ("LOG_VERBOSE", Constant::Number(1.0)),
-        ("LOG_NOTICE", Constant::Number(2.0)),
-        ("LOG_WARNING", Constant::Number(3.0)),
-        ("REPL_NONE", Constant::Number(0.0)),
-        ("REPL_AOF", Constant::Number(1.0)),
-        ("REPL_SLAVE", Constant::Number(2.0)),
-        ("REPL_REPLICA", Constant::Number(2.0)),
-        ("REPL_ALL", Constant::Number(3.0)),
-        ("REDIS_VERSION", Constant::Text(REDIS_VERSION)),
-        ("REDIS_VERSION_NUM", Constant::Number(REDIS_VERSION_NUMBER)),
-    ],
-};
-
-/// The same for libraries of functions.
-pub(super) static REDIS_OF_FUNCTIONS: Library =
-    Library { functions: functions!([], ["register_function"]), ..REDIS };
-
-/// The same once a library has run.
-static REDIS_OF_CALLS: Library = Library { functions: functions!([], []), ..REDIS };
-
-/// Eight bits for each part of [`REDIS_VERSION`].
-pub(super) const REDIS_VERSION_NUMBER: f64 = {
-    let (text, mut number, mut part, mut at) = (REDIS_VERSION.as_bytes(), 0_u32, 0, 0);
-    while at < text.len() {
-        if text[at] == b'.' {
-            (number, part) = (number << 8 | part, 0);
-        } else {
-            part = part * 10 + (text[at] - b'0') as u32;
-        }
-        at += 1;
-    }
-    (number << 8 | part) as f64
-};
 
 /// See the module's first lines.
 pub(super) struct Redis<'a> {

@@ -1,13 +1,12 @@
 //! The text of a library of functions: its first line, and what it registers when it runs.
 
-use super::host::{REDIS_OF_FUNCTIONS, REDIS_VERSION_NUMBER};
+use super::offers::{BARE_REDIS, REDIS_OF_FUNCTIONS};
 use super::registry::{Registry, check_name};
 use super::{FUNCTION_SOURCE, LIMITS, told};
-use crate::kv::REDIS_VERSION;
 use crate::kv::eval::SCRIPT_BYTES_MAX;
 use crate::kv::functions::Library;
 use crate::kv::reply::ReplyError;
-use crate::lua::{self, Constant, Host, Limits, Meter, Native, Run, Script, Trouble, Value};
+use crate::lua::{Host, Limits, Meter, Run, Script, Trouble, Value};
 use bytes::Bytes;
 use std::rc::Rc;
 
@@ -18,26 +17,6 @@ const LOAD_LIMITS: Limits = Limits { steps: LIMITS.steps / 20, ..LIMITS };
 pub(in crate::kv) const RESTORE_STEPS_MAX: u64 = LIMITS.steps;
 /// Steps of a [`check`], besides one for each byte: a port must not spend long on a short request.
 const CHECK_STEPS: u64 = 10_000;
-
-/// All that Redis shows a library while it loads.
-static BARE_REDIS: lua::Library = lua::Library {
-    name: "redis",
-    functions: &[
-        Native { name: "log", run: |_, _| Ok(Vec::new()) },
-        Native {
-            name: "register_function",
-            run: |machine, arguments| machine.ask_host("register_function", arguments.list),
-        },
-    ],
-    constants: &[
-        ("LOG_DEBUG", Constant::Number(0.0)),
-        ("LOG_VERBOSE", Constant::Number(1.0)),
-        ("LOG_NOTICE", Constant::Number(2.0)),
-        ("LOG_WARNING", Constant::Number(3.0)),
-        ("REDIS_VERSION", Constant::Text(REDIS_VERSION)),
-        ("REDIS_VERSION_NUM", Constant::Number(REDIS_VERSION_NUMBER)),
-    ],
-};
 
 /// The name of a library, and its instructions.
 pub(in crate::kv) fn compile(text: &[u8]) -> Result<(Bytes, Script), ReplyError> {

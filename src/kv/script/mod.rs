@@ -2,6 +2,7 @@
 
 mod host;
 pub(in crate::kv) mod library;
+mod offers;
 mod registry;
 mod values;
 
