@@ -17,7 +17,7 @@ use std::time::Duration;
 const POLL: Duration = Duration::from_millis(5);
 /// A table is synced when it has grown by so many bytes.
 const UNSYNCED_BYTES_MAX: u64 = 1024 * 1024;
-/// Those that are being written are among so many of the newest.
+/// Those that are being written are looked for among so many of the newest: a slow one may be missed.
 const NEWEST: TableId = 6;
 
 /// Works for as long as anybody tells it whether tables may be written.

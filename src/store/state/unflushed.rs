@@ -1,5 +1,5 @@
 //! Which keys may be in a memtable. fjall has filters for its tables alone, and to find that a skip list does not
-//! have a key takes longer than to read it from a table.
+//! have a key takes a whole search through it.
 //!
 //! Two Bloom filters that share their words: the lower halves are of the active memtable, the upper ones of all that
 //! wait to be flushed. Only the thread that writes the store changes them.
