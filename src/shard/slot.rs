@@ -6,6 +6,10 @@
 use crate::database;
 use crate::ids::Bucket;
 use crate::limits::BUCKETS;
+use crc::{CRC_16_XMODEM, Crc, Table};
+
+/// Takes 16 bytes at a time: a key's bucket is computed at several steps of its way.
+static CRC16: Crc<u16, Table<16>> = Crc::<u16, Table<16>>::new(&CRC_16_XMODEM);
 
 /// The bucket of `key`.
 ///
@@ -15,7 +19,7 @@ use crate::limits::BUCKETS;
 /// A key is in the same bucket in each database.
 #[must_use]
 pub fn bucket_of(key: &[u8]) -> Bucket {
-    Bucket(crc16(hashed_part(database::split(key).1)) % BUCKETS)
+    Bucket(CRC16.checksum(hashed_part(database::split(key).1)) % BUCKETS)
 }
 
 /// The bytes of `key` that decide its bucket.
@@ -28,32 +32,6 @@ fn hashed_part(key: &[u8]) -> &[u8] {
         None | Some(0) => key,
         Some(close) => &after[..close],
     }
-}
-
-/// CRC16 with the polynomial 0x1021, start 0, nothing reflected ("XMODEM").
-fn crc16(bytes: &[u8]) -> u16 {
-    bytes.iter().fold(0, |crc, &byte| {
-        let at = usize::from((crc >> 8) as u8 ^ byte);
-        (crc << 8) ^ TABLE[at]
-    })
-}
-
-static TABLE: [u16; 256] = table();
-
-const fn table() -> [u16; 256] {
-    let mut table = [0; 256];
-    let mut at = 0;
-    while at < 256 {
-        let mut crc = (at as u16) << 8;
-        let mut bit = 0;
-        while bit < 8 {
-            crc = if crc & 0x8000 != 0 { (crc << 1) ^ 0x1021 } else { crc << 1 };
-            bit += 1;
-        }
-        table[at] = crc;
-        at += 1;
-    }
-    table
 }
 
 #[cfg(test)]
