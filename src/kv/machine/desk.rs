@@ -2,6 +2,7 @@
 //! when something else looks at the rows or the entry is over. So a thousand pushes to a list write its
 //! last node once.
 
+use super::foresight::FORESEEN_NODES;
 use super::notes::{Notes, Presence};
 use super::slot::{Life, Slot};
 use super::state::Machine;
@@ -114,8 +115,13 @@ impl Machine {
             trunk.reset();
         }
         // What came and went within the entry has no row.
-        for (node, bytes) in changed.into_iter().filter(|_| tree > 0) {
-            self.put_part(rows, bucket, (tree, node), bytes.map(Bytes::from));
+        let mut changed = changed.into_iter();
+        while tree > 0 && changed.len() > 0 {
+            let next = changed.as_slice().keys().take(FORESEEN_NODES);
+            self.foresee_nodes(rows, bucket, tree, next.copied());
+            for (node, bytes) in changed.by_ref().take(FORESEEN_NODES) {
+                self.put_part(rows, bucket, (tree, node), bytes.map(Bytes::from));
+            }
         }
     }
 }

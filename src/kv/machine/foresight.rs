@@ -2,6 +2,7 @@
 //! for many keys together the processor waits once. Nothing depends on it but speed.
 
 use super::state::Machine;
+use crate::ids::Bucket;
 use crate::kv::command::Command;
 use crate::kv::hash::key_hash;
 use crate::rows::Rows;
@@ -10,6 +11,8 @@ use bytes::Bytes;
 
 /// So many commands are looked at together.
 pub(super) const FORESEEN_COMMANDS: usize = 64;
+/// So many nodes of a tree that are about to be written.
+pub(super) const FORESEEN_NODES: usize = 32;
 /// Fewer keys gain less than it costs to name them twice.
 const KEYS_MIN: usize = 3;
 /// The rows of more would push each other out of the processor's caches.
@@ -41,5 +44,19 @@ impl Machine {
         rows.foresee(&mut keys.iter().zip(buckets).zip(epochs).map(|((key, bucket), epoch)| {
             self.layout.data(bucket, epoch, key_hash(&self.meta.hash_key, key), key)
         }));
+    }
+
+    pub(super) fn foresee_nodes(
+        &self,
+        rows: &impl Rows,
+        bucket: Bucket,
+        tree: u64,
+        nodes: impl ExactSizeIterator<Item = u64>,
+    ) {
+        // A few that were just read are still there.
+        if nodes.len() == FORESEEN_NODES {
+            let epoch = self.buckets.get(bucket).unwrap_or_default().epoch;
+            rows.foresee(&mut nodes.map(|node| self.layout.part(bucket, epoch, tree, node)));
+        }
     }
 }

@@ -1,13 +1,10 @@
 //! Changes of a tree: down to the leaf, and back up through what that does to the nodes above it.
 
 use super::page::{
-    BEGIN, Cut, INNER, LEAF, Page, Piece, cell, cells, has_several, pieces, put_child, put_element,
-    put_number,
+    BEGIN, Cut, INNER, LEAF, Page, Piece, cell, cells, has_several, pieces, put_child,
 };
-use super::{
-    LONE_BYTES_MAX, NODE_BYTES_MAX, NODE_BYTES_MIN, Nodes, Seek, Sought, Step, Tree, Trunk, child,
-    child_of, place,
-};
+use super::search::{Seek, Step, child, child_of, place};
+use super::{LONE_BYTES_MAX, NODE_BYTES_MAX, NODE_BYTES_MIN, Nodes, Tree, Trunk};
 use crate::controls::{Control, active};
 use crate::kv::answer::{DamagedRow, Fault};
 use bytes::Bytes;
@@ -130,8 +127,8 @@ impl Work<'_, '_> {
             return Ok(self.change_leaf(page, count, seek, edges));
         }
         let Step { cell, rank } = match seek {
-            Seek::Key(_) => {
-                let cell = child_of(page, Sought::of(seek)).ok_or(DamagedRow("collections"))?;
+            Seek::Key(key) => {
+                let cell = child_of(page, key).ok_or(DamagedRow("collections"))?;
                 Step { cell, rank: 0 }
             }
             Seek::Rank(_) => child(page, seek)?,
@@ -166,7 +163,7 @@ impl Work<'_, '_> {
                     }
                     if here.value != *value {
                         let place = here.start..here.end;
-                        page.replace(place, |out| put_element(key, value, out));
+                        page.put_element(place, key, value);
                     }
                     return 0;
                 }
@@ -175,15 +172,13 @@ impl Work<'_, '_> {
                     Edges { first: true, .. } if at == BEGIN => Cut::First,
                     _ => Cut::Halves,
                 };
-                page.replace(at..at, |out| put_element(key, value, out));
+                page.put_element(at..at, key, value);
                 1
             }
             Change::Over { value } => {
                 if let Some(here) = here {
-                    let place = here.start..here.end;
-                    let mut element = Vec::with_capacity(here.key.len() + value.len() + 8);
-                    put_element(here.key, value, &mut element);
-                    page.edit().splice(place, element);
+                    let (place, key) = (here.start..here.end, here.key.to_vec());
+                    page.put_element(place, &key, value);
                 }
                 0
             }
@@ -192,14 +187,14 @@ impl Work<'_, '_> {
                     return 0;
                 }
                 let (mut end, mut gone) = (at, 0);
-                let look = page.look();
-                for cell in cells(&look, at).take(usize::try_from(*most).unwrap_or(usize::MAX)) {
-                    if let Some(taken) = taken {
+                let mut taken = taken.as_mut().map(|taken| (taken, page.look()));
+                for cell in cells(page, at).take(usize::try_from(*most).unwrap_or(usize::MAX)) {
+                    if let Some((taken, look)) = &mut taken {
                         taken(look.part(cell.key), look.part(cell.value));
                     }
                     (end, gone) = (cell.end, gone + 1);
                 }
-                drop(look);
+                drop(taken);
                 page.edit().drain(at..end);
                 -gone
             }
@@ -232,10 +227,7 @@ impl Work<'_, '_> {
         } else {
             self.trunk.put(number, below);
             if count != before {
-                let numbers = [number, count, key.len() as u64];
-                page.replace(start..key.start, |out| {
-                    numbers.into_iter().for_each(|n| put_number(n, out))
-                });
+                page.recount(start, number, before, count);
             }
             return Ok(());
         }

@@ -14,6 +14,7 @@
 mod change;
 mod cursor;
 mod page;
+mod search;
 #[cfg(test)]
 mod tests;
 mod trunk;
@@ -22,9 +23,9 @@ use super::answer::{DamagedRow, Fault};
 use bytes::Bytes;
 pub(in crate::kv) use change::Writer;
 pub(in crate::kv) use cursor::Cursor;
-use page::{BEGIN, Cell, ChildKey, LEAF, Page, Seen, cell, cells};
+use page::{BEGIN, Cell, LEAF, Page, Seen, cell, cells};
 pub(in crate::kv) use page::{number, put_number, put_text, text};
-use std::cmp::Ordering;
+use search::{Seek, Step, child, child_of, place};
 pub(in crate::kv) use trunk::{Nodes, Trunk};
 
 /// A node that is larger is cut, unless it has one element.
@@ -33,15 +34,6 @@ const NODE_BYTES_MAX: usize = 1024;
 const NODE_BYTES_MIN: usize = 256;
 /// The same for a root that is the only node.
 const LONE_BYTES_MAX: usize = 4096;
-
-/// Where something is looked for, or done.
-#[derive(Clone, Copy, Debug)]
-pub(in crate::kv) enum Seek<'a> {
-    /// At the first element that is not before this key.
-    Key(&'a [u8]),
-    /// At the element with so many before it.
-    Rank(u64),
-}
 
 /// A tree, by its root.
 #[derive(Clone, Debug)]
@@ -117,102 +109,6 @@ impl Tree {
     }
 }
 
-/// A step from a node to a child.
-struct Step<'a> {
-    cell: Cell<'a>,
-    /// What is left of the rank.
-    rank: u64,
-}
-
-/// A key that others are compared with, mostly by their first bytes.
-#[derive(Clone, Copy)]
-struct Sought<'a> {
-    key: &'a [u8],
-    start: u64,
-}
-
-impl<'a> Sought<'a> {
-    fn of(seek: Seek<'a>) -> Self {
-        let key = if let Seek::Key(key) = seek { key } else { &[] };
-        Self { key, start: start_of(key) }
-    }
-
-    /// How another key stands to it.
-    fn compare(self, other: &[u8]) -> Ordering {
-        start_of(other).cmp(&self.start).then_with(|| other.cmp(self.key))
-    }
-}
-
-/// The first bytes of a key as a number; where two differ, the keys differ likewise.
-fn start_of(key: &[u8]) -> u64 {
-    if let Some(first) = key.first_chunk() {
-        return u64::from_be_bytes(*first);
-    }
-    let mut bytes = [0; 8];
-    bytes[..key.len()].copy_from_slice(key);
-    u64::from_be_bytes(bytes)
-}
-
-/// The child in which a key is, or would be.
-fn child_of<'a>(page: &'a [u8], sought: Sought<'_>) -> Option<Cell<'a>> {
-    // The first one's key does not count.
-    let mut found = BEGIN;
-    let mut next = cell(page, BEGIN)?.end;
-    while let Some(ChildKey { start, key, end }) = page::child_key(page, next) {
-        if start.cmp(&sought.start).then_with(|| key.cmp(sought.key)).is_gt() {
-            break;
-        }
-        (found, next) = (next, end);
-    }
-    cell(page, found)
-}
-
-/// The child in which a place is.
-fn child<'a>(page: &'a [u8], seek: Seek<'_>) -> Result<Step<'a>, Fault> {
-    let sought = Sought::of(seek);
-    let mut all = cells(page, BEGIN);
-    let mut found = all.next().ok_or(DamagedRow("collections"))?;
-    let mut before = 0;
-    for cell in all {
-        let goes_on = match seek {
-            Seek::Key(_) => sought.compare(cell.key).is_le(),
-            Seek::Rank(rank) => before + found.count <= rank,
-        };
-        if !goes_on {
-            break;
-        }
-        before += found.count;
-        found = cell;
-    }
-    let rank = match seek {
-        Seek::Rank(rank) => rank.saturating_sub(before),
-        Seek::Key(_) => before,
-    };
-    Ok(Step { cell: found, rank })
-}
-
-/// Where in a leaf a place is, and whether the element there has the key.
-fn place(page: &[u8], seek: Seek<'_>, count: u64) -> (usize, u64, bool) {
-    if let Seek::Rank(rank) = seek
-        && rank >= count
-    {
-        return (page.len(), count, false);
-    }
-    let (mut at, mut before, sought) = (BEGIN, 0, Sought::of(seek));
-    while let Some(cell) = cell(page, at) {
-        match seek {
-            Seek::Rank(rank) if rank == before => return (at, before, true),
-            Seek::Rank(_) => {}
-            Seek::Key(_) => match sought.compare(cell.key) {
-                Ordering::Less => {}
-                order => return (at, before, order.is_eq()),
-            },
-        }
-        (at, before) = (cell.end, before + 1);
-    }
-    (at, before, false)
-}
-
 impl<'a> Reader<'a> {
     /// Elements.
     pub(in crate::kv) fn len(self) -> u64 {
@@ -221,9 +117,9 @@ impl<'a> Reader<'a> {
 
     /// The value of this key.
     pub(in crate::kv) fn get(self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
-        let (mut page, sought) = (self.tree.root.look(), Sought::of(Seek::Key(key)));
+        let mut page = self.tree.root.look();
         while page.first() != Some(&LEAF) {
-            let next = child_of(&page, sought).ok_or(DamagedRow("collections"))?.number;
+            let next = child_of(&page, key).ok_or(DamagedRow("collections"))?.number;
             page = self.trunk.look(self.nodes, next)?;
         }
         let (at, _, found) = place(&page, Seek::Key(key), 0);

@@ -16,6 +16,8 @@ pub(super) const LEAF: u8 = 0;
 pub(super) const INNER: u8 = 1;
 /// Where the cells begin.
 pub(super) const BEGIN: usize = 1;
+/// A node that grows gets room for one more of so many parts of itself.
+const GROWTH_PARTS: usize = 16;
 
 /// The bytes of a node, as they are stored or as they have been changed since.
 #[derive(Clone, Debug)]
@@ -40,12 +42,10 @@ impl Page {
         Self::Changed(vec![LEAF])
     }
 
-    /// The bytes, to be changed.
+    /// The bytes, to be changed. Those of a node that was just read are nobody else's, and are not copied.
     pub(super) fn edit(&mut self) -> &mut Vec<u8> {
         if let Self::Stored(bytes) = self {
-            let mut own = Vec::with_capacity(bytes.len() + 256);
-            own.extend_from_slice(bytes);
-            *self = Self::Changed(own);
+            *self = Self::Changed(std::mem::take(bytes).into());
         }
         match self {
             Self::Changed(bytes) => bytes,
@@ -53,19 +53,36 @@ impl Page {
         }
     }
 
-    /// Puts what `write` appends in the place of these bytes.
-    pub(super) fn replace(&mut self, place: Range<usize>, write: impl FnOnce(&mut Vec<u8>)) {
+    /// Puts these parts in the place of these bytes.
+    pub(super) fn replace(&mut self, place: Range<usize>, parts: &[&[u8]]) {
         let bytes = self.edit();
-        let end = bytes.len();
-        write(bytes);
-        let written = bytes.len() - end;
-        if written == place.len() {
-            bytes.copy_within(end.., place.start);
-            bytes.truncate(end);
-        } else {
-            bytes[place.end..].rotate_right(written);
-            bytes.drain(place);
+        let (before, written) = (bytes.len(), parts.iter().map(|part| part.len()).sum::<usize>());
+        let after = before + written - place.len();
+        if after > bytes.capacity() {
+            bytes.reserve_exact(after - before + before / GROWTH_PARTS);
         }
+        if after != before {
+            bytes.resize(after.max(before), 0);
+            bytes.copy_within(place.end..before, place.start + written);
+            bytes.truncate(after);
+        }
+        let mut at = place.start;
+        for part in parts {
+            bytes[at..at + part.len()].copy_from_slice(part);
+            at += part.len();
+        }
+    }
+
+    /// Puts an element in the place of these bytes.
+    pub(super) fn put_element(&mut self, place: Range<usize>, key: &[u8], value: &[u8]) {
+        let [key_length, length] = [key, value].map(|text| Varint::of(text.len() as u64));
+        self.replace(place, &[&key_length, key, &length, value]);
+    }
+
+    /// Says how many elements are below the child that has this number and begins there.
+    pub(super) fn recount(&mut self, start: usize, number: u64, before: u64, count: u64) {
+        let at = start + Varint::of(number).len();
+        self.replace(at..at + Varint::of(before).len(), &[&Varint::of(count)]);
     }
 
     pub(super) fn is_changed(&self) -> bool {
@@ -132,6 +149,7 @@ pub(super) struct Cell<'a> {
 }
 
 /// Reads a varint, and goes on behind it.
+#[inline]
 pub(in crate::kv) fn number(bytes: &[u8], at: &mut usize) -> Option<u64> {
     let first = *bytes.get(*at)?;
     *at += 1;
@@ -150,16 +168,40 @@ pub(in crate::kv) fn number(bytes: &[u8], at: &mut usize) -> Option<u64> {
     None
 }
 
-/// Appends a varint.
-pub(in crate::kv) fn put_number(mut value: u64, out: &mut Vec<u8>) {
-    while value >= 0x80 {
-        out.push((value & 0x7f) as u8 | 0x80);
-        value >>= 7;
+/// A number as it is written.
+struct Varint {
+    bytes: [u8; 10],
+    length: usize,
+}
+
+impl Varint {
+    #[inline]
+    fn of(mut value: u64) -> Self {
+        let (mut bytes, mut last) = ([0; 10], 0);
+        while value >= 0x80 {
+            bytes[last] = (value & 0x7f) as u8 | 0x80;
+            (value, last) = (value >> 7, last + 1);
+        }
+        bytes[last] = value as u8;
+        Self { bytes, length: last + 1 }
     }
-    out.push(value as u8);
+}
+
+impl Deref for Varint {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        &self.bytes[..self.length]
+    }
+}
+
+/// Appends a varint.
+pub(in crate::kv) fn put_number(value: u64, out: &mut Vec<u8>) {
+    out.extend_from_slice(&Varint::of(value));
 }
 
 /// Reads a length and so many bytes.
+#[inline]
 pub(in crate::kv) fn text<'a>(bytes: &'a [u8], at: &mut usize) -> Option<&'a [u8]> {
     let length = usize::try_from(number(bytes, at)?).ok()?;
     let text = bytes.get(*at..at.checked_add(length)?)?;
@@ -173,12 +215,6 @@ pub(in crate::kv) fn put_text(text: &[u8], out: &mut Vec<u8>) {
     out.extend_from_slice(text);
 }
 
-/// Appends an element.
-pub(super) fn put_element(key: &[u8], value: &[u8], out: &mut Vec<u8>) {
-    put_text(key, out);
-    put_text(value, out);
-}
-
 /// Appends a child.
 pub(super) fn put_child(number: u64, count: u64, key: &[u8], out: &mut Vec<u8>) {
     put_number(number, out);
@@ -187,6 +223,7 @@ pub(super) fn put_child(number: u64, count: u64, key: &[u8], out: &mut Vec<u8>) 
 }
 
 /// The cell that begins there; `None` at the end.
+#[inline(always)]
 pub(super) fn cell(page: &[u8], start: usize) -> Option<Cell<'_>> {
     let mut end = start;
     if page.first() == Some(&LEAF) {
@@ -197,42 +234,6 @@ pub(super) fn cell(page: &[u8], start: usize) -> Option<Cell<'_>> {
     let (child, count) = (number(page, &mut end)?, number(page, &mut end)?);
     let key = text(page, &mut end)?;
     Some(Cell { start, end, key, value: &[], number: child, count })
-}
-
-/// The key of a child, as it is looked for.
-pub(super) struct ChildKey<'a> {
-    /// Its first bytes as a number.
-    pub(super) start: u64,
-    pub(super) key: &'a [u8],
-    /// Where the next child begins.
-    pub(super) end: usize,
-}
-
-/// The key of the child that begins there; `None` at the end. Most of the time in a large collection goes here, so
-/// the numbers before the key are passed over without being read.
-pub(super) fn child_key(page: &[u8], at: usize) -> Option<ChildKey<'_>> {
-    let rest = &page[at.min(page.len())..];
-    if let Some(bytes) = rest.first_chunk::<8>() {
-        // A varint ends with its first byte below 128.
-        let ends = !u64::from_le_bytes(*bytes) & 0x8080_8080_8080_8080;
-        let second = ends & ends.wrapping_sub(1);
-        let place = second.trailing_zeros() as usize / 8 + 1;
-        let length = bytes.get(place).map_or(usize::MAX, |length| usize::from(*length));
-        let from = place + 1;
-        if length < 0x80
-            && let Some(key) = rest.get(from..from + length)
-        {
-            let start = match rest.get(from..).and_then(|rest| rest.first_chunk()) {
-                Some(first) if length >= 8 => u64::from_be_bytes(*first),
-                // What stands behind a shorter key is no part of it.
-                Some(first) => u64::from_be_bytes(*first) & !(u64::MAX >> (8 * length)),
-                None => super::start_of(key),
-            };
-            return Some(ChildKey { start, key, end: at + from + length });
-        }
-    }
-    let cell = cell(page, at)?;
-    Some(ChildKey { start: super::start_of(cell.key), key: cell.key, end: cell.end })
 }
 
 /// All cells from there on.

@@ -5,27 +5,6 @@ use super::*;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
-proptest! {
-    #[test]
-    fn keys_of_children_are_read_as_they_are_written(
-        children in prop::collection::vec(
-            (0_u32..64, 0_u32..64, prop::collection::vec(any::<u8>(), 0..200)), 0..9
-        )
-    ) {
-        let mut page = vec![page::INNER];
-        for (number, count, key) in &children {
-            page::put_child(u64::MAX >> number, u64::MAX >> count, key, &mut page);
-        }
-        let mut at = BEGIN;
-        for (_, _, key) in &children {
-            let child = page::child_key(&page, at).unwrap();
-            prop_assert_eq!((child.key, child.start), (&key[..], start_of(key)));
-            at = child.end;
-        }
-        prop_assert!(page::child_key(&page, at).is_none());
-    }
-}
-
 /// Stored nodes.
 #[derive(Default)]
 struct Store(BTreeMap<u64, Bytes>);

@@ -4,7 +4,11 @@
 use super::page::{Page, Seen, put_number};
 use crate::kv::answer::{DamagedRow, Fault};
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use foldhash::fast::FixedState;
+use indexmap::IndexMap;
+
+/// Nodes by their numbers, as they were first changed; `None` of those that are gone.
+type Changed = IndexMap<u64, Option<Vec<u8>>, FixedState>;
 
 /// From where nodes are read.
 pub(in crate::kv) trait Nodes {
@@ -21,13 +25,13 @@ pub(in crate::kv) struct Trunk {
     pub(super) next: u64,
     /// Bytes of all nodes.
     pub(in crate::kv) bytes: u64,
-    /// Nodes that differ from their rows; `None` of those that are gone.
-    changed: BTreeMap<u64, Option<Vec<u8>>>,
+    /// Nodes that differ from their rows.
+    changed: Changed,
 }
 
 impl Trunk {
     pub(in crate::kv) fn new(id: u64, next: u64, bytes: u64) -> Self {
-        Self { id, next, bytes, changed: BTreeMap::new() }
+        Self { id, next, bytes, changed: Changed::default() }
     }
 
     pub(in crate::kv) fn write(&self, row: &mut Vec<u8>) {
@@ -85,8 +89,8 @@ impl Trunk {
         !self.changed.is_empty()
     }
 
-    /// What is to be written: nodes by their numbers, `None` of those that are gone.
-    pub(in crate::kv) fn take_changed(&mut self) -> BTreeMap<u64, Option<Vec<u8>>> {
+    /// What is to be written.
+    pub(in crate::kv) fn take_changed(&mut self) -> Changed {
         std::mem::take(&mut self.changed)
     }
 }
