@@ -73,7 +73,7 @@ pub const SNAPSHOT_ANSWERS_MAX: usize = 64;
 /// Rows applied and not yet written to the state store, bytes; over it apply pauses.
 pub const OVERLAY_BYTES_MAX: usize = 64 * 1024 * 1024;
 /// Where the state writer stops collecting one batch, bytes, unless its rows are changed again and again.
-pub const STATE_BATCH_BYTES: usize = 8 * 1024 * 1024;
+pub const STATE_BATCH_BYTES: usize = 16 * 1024 * 1024;
 /// Rows kept ready in front of the state store, bytes.
 pub const ROW_CACHE_BYTES: usize = 64 * 1024 * 1024;
 /// A memtable of the state store, bytes; it is rotated by us, not by fjall.

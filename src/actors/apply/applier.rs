@@ -27,8 +27,8 @@ use std::sync::Arc;
 /// Rows wait this long for others, milliseconds, before they are written to the store: they are in the
 /// log already, and rows written again meanwhile are written once.
 const FREEZE_MILLIS: u64 = 500;
-/// The same while many are written again and again.
-const FREEZE_HOT_MILLIS: u64 = 3_000;
+/// The same while many are written.
+const FREEZE_BUSY_MILLIS: u64 = 3_000;
 /// Answers kept back until the sink gets them all together.
 const ANSWERS_MAX: usize = 512;
 
@@ -154,6 +154,7 @@ impl<S: ApplySink> Applier<S> {
         self.look_after_waiting();
         self.report();
         self.freeze_if_due(now);
+        self.overlay.forget_removed();
     }
 
     /// When to be called again even if nothing comes in, milliseconds.
@@ -165,7 +166,7 @@ impl<S: ApplySink> Applier<S> {
             .then(|| self.freeze_millis().saturating_sub(now.since(self.frozen_at)).max(1));
         let looks = self.groups.values().filter_map(|hosted| hosted.waiting.next_look());
         let look = looks.min().map(|at| at.0.saturating_sub(now.0).max(1));
-        [freeze, look].into_iter().flatten().min()
+        [freeze, look, self.overlay.has_removed().then_some(1)].into_iter().flatten().min()
     }
 
     /// The thread has failed, and the applier must not be used any more.
@@ -249,7 +250,7 @@ impl<S: ApplySink> Applier<S> {
             if newborn {
                 set_control(group, &control, &mut self.overlay);
             }
-            self.overlay.end_step(group, machine.index());
+            self.overlay.set_applied(group, machine.index());
             if let Some(table) = machine.table() {
                 self.sink.table(table);
             }
@@ -296,15 +297,14 @@ impl<S: ApplySink> Applier<S> {
         read.map_err(|panicked| panicked.0)?
     }
 
-    /// Opens a machine on these rows, in a step that the caller ends, or undoes. After an error
-    /// nothing has changed: a machine that takes rows for missing begins by writing them.
+    /// Opens a machine on rows that none works on. After an error nothing has changed: a machine that
+    /// takes rows for missing begins by writing them.
     fn open_machine(
         &mut self,
         group: GroupId,
         rows: RowGeneration,
         birth: &Birth,
     ) -> Result<Machine, String> {
-        self.overlay.begin_step();
         let opened = guarded(|| Machine::open(group, rows, birth, &mut self.overlay));
         let trouble = match (self.overlay.take_error(), opened) {
             (Some(error), _) => error.to_string(),
@@ -312,7 +312,7 @@ impl<S: ApplySink> Applier<S> {
             (None, Ok(Err(trouble))) => trouble,
             (None, Err(panicked)) => panicked.0,
         };
-        self.overlay.undo_step();
+        self.overlay.take_back(&generation_prefix(group, rows));
         Err(trouble)
     }
 
@@ -423,7 +423,6 @@ impl<S: ApplySink> Applier<S> {
             return true;
         }
         let overlay = &mut self.overlay;
-        overlay.begin_step();
         let nothing = Bytes::new();
         // A membership change says nothing to the state machine but its index.
         let payload = if entry.kind == EntryKind::Normal { &entry.data } else { &nothing };
@@ -440,7 +439,7 @@ impl<S: ApplySink> Applier<S> {
                         hosted.membership = changed.membership;
                         set_control(group, &hosted.control(), overlay);
                     }
-                    overlay.end_step(group, entry.index);
+                    overlay.set_applied(group, entry.index);
                     hosted.dirty = true;
                     hosted.news = true;
                     self.touch(group);
@@ -479,7 +478,6 @@ impl<S: ApplySink> Applier<S> {
     /// Takes a machine out of service. What it wrote since its meta rows were written goes with it, so
     /// that they agree when it is opened again.
     fn fail(&mut self, group: GroupId, generation: Generation, why: Failure) {
-        self.overlay.undo_step();
         self.overlay.discard(&generation_prefix(group, RowGeneration(0))[..4], group);
         if let Some(hosted) = self.groups.get_mut(&group) {
             hosted.machine = None;

@@ -183,20 +183,6 @@ impl Batch {
         self.sorted.take();
     }
 
-    /// Forgets its rows, and keeps room for so many bytes of the next ones.
-    pub(super) fn clear(&mut self, bytes: usize) {
-        self.buffer.clear();
-        self.buffer.shrink_to(bytes);
-        self.rows.clear();
-        self.rows.shrink_to(bytes / ROW_OVERHEAD_BYTES);
-        (self.large, self.sorted, self.bytes) = Default::default();
-    }
-
-    /// All that was said, the last word first.
-    pub(super) fn newest_first(&self) -> impl Iterator<Item = (&[u8], Value<'_>)> {
-        self.rows.iter().rev().map(|row| (self.key(row), self.value(row)))
-    }
-
     /// The rows from this key on, in key order.
     pub(super) fn from<'a>(
         &'a self,

@@ -35,8 +35,6 @@ const FLUSH_POLL: Duration = Duration::from_millis(20);
 const FLUSH_WAIT_MAX: Duration = Duration::from_secs(60);
 /// Between two looks at whether there is room again.
 const ROOM_POLL: Duration = Duration::from_secs(1);
-/// Between two looks at whether anybody still reads tables that were replaced.
-const VIEW_POLL: Duration = Duration::from_secs(10);
 /// After a compaction that took more room than there was.
 const FULL_PAUSE: Duration = Duration::from_secs(10);
 /// Runs in level 0 that are merged by themselves while ordinary compaction has no room. With more
@@ -44,9 +42,9 @@ const FULL_PAUSE: Duration = Duration::from_secs(10);
 const LEVEL0_RUNS_SHORT: usize = 6;
 /// Room is short below this. Well above where writes are refused, so that they are taken again.
 const SHORT_BYTES: u64 = limits::DISK_LOW_BYTES / 2 * 3;
-/// After so many new tables, some gigabytes, dead rows are looked for without being asked: as much
+/// After so many bytes of writes dead rows are looked for without being asked: as much
 /// may be deleted as is written, and then nobody notices.
-const TABLES_PER_ROUND: u64 = 64;
+const BYTES_PER_ROUND: u64 = 1 << 30;
 /// Times that newer tables may come in between before a table is left for the next round.
 const TRIES_MAX: u32 = 20;
 /// Looks at all tables in one round: what has sunk to the last level may be dead there.
@@ -64,12 +62,19 @@ pub(super) struct Compactor {
     threads: Vec<JoinHandle<()>>,
 }
 
+#[derive(Default)]
 struct Shared {
     failure: OnceLock<String>,
     /// Ends a compaction that is under way as well.
     stop: Arc<AtomicBool>,
     /// Space is to be given back.
     is_asked: AtomicBool,
+    /// That is being done.
+    is_reclaiming: AtomicBool,
+    /// Another thread writes a table.
+    is_writing: AtomicBool,
+    /// Bytes that were written since the last round began.
+    written: AtomicU64,
     rounds: AtomicU64,
 }
 
@@ -81,8 +86,7 @@ impl Compactor {
         whole_bytes_max: u64,
         stop: Arc<AtomicBool>,
     ) -> io::Result<Self> {
-        let (failure, is_asked, rounds) = (OnceLock::new(), false.into(), 0.into());
-        let shared = Arc::new(Shared { failure, stop, is_asked, rounds });
+        let shared = Arc::new(Shared { stop, ..Shared::default() });
         let (wake, woken) = sync_channel(1);
         let ((busy, told), rows) = (channel(), tables.keyspace());
         let trickler = std::thread::Builder::new().name("trickle".to_string());
@@ -90,10 +94,8 @@ impl Compactor {
         let its = Arc::clone(&shared);
         let thread = std::thread::Builder::new().name("compact".to_string()).spawn(move || {
             come_last();
-            let looked_at = tables.next_id();
             let (shared, round, is_full) = (&*its, None, false);
-            Worker { tables, whole_bytes_max, shared, round, looked_at, is_full }
-                .run(&woken, &busy);
+            Worker { tables, whole_bytes_max, shared, round, is_full }.run(&woken, &busy);
         })?;
         Ok(Self { wake: Some(wake), shared, threads: vec![thread, trickler] })
     }
@@ -104,6 +106,26 @@ impl Compactor {
             // Full means that it will look anyway.
             let _ = wake.try_send(());
         }
+    }
+
+    /// So many bytes of rows are being written.
+    pub(super) fn count(&self, bytes: usize) {
+        self.shared.written.fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    /// Calls what writes a table, so that the table is synced on the way and looked at afterwards.
+    pub(super) fn beside<T>(&self, write: impl FnOnce() -> T) -> T {
+        self.shared.is_writing.store(true, Ordering::Release);
+        self.wake();
+        let written = write();
+        self.shared.is_writing.store(false, Ordering::Release);
+        self.wake();
+        written
+    }
+
+    /// Whether a round of giving back space is under way.
+    pub(super) fn is_reclaiming(&self) -> bool {
+        self.shared.is_reclaiming.load(Ordering::Acquire)
     }
 
     /// Asks for a round of giving back space. During one it means one more.
@@ -166,8 +188,6 @@ struct Worker<'a> {
     whole_bytes_max: u64,
     shared: &'a Shared,
     round: Option<Round>,
-    /// The next table's number when the last round began.
-    looked_at: TableId,
     /// The disk has no room to compact, and that was said.
     is_full: bool,
 }
@@ -178,7 +198,8 @@ impl Worker<'_> {
         loop {
             let _ = busy.send(true);
             let step = self.step();
-            let _ = busy.send(self.tables.is_flushing());
+            let _ = busy.send(self.is_flushing());
+            self.shared.is_reclaiming.store(self.round.is_some(), Ordering::Release);
             if self.shared.stop.load(Ordering::Acquire) {
                 return;
             }
@@ -197,21 +218,17 @@ impl Worker<'_> {
             let waited = match next {
                 Next::Step => continue,
                 Next::Pause(pause) => woken.recv_timeout(pause),
-                Next::Rest if self.tables.keeps_replaced() => {
-                    let waited = woken.recv_timeout(VIEW_POLL);
-                    if waited == Err(RecvTimeoutError::Timeout)
-                        && let Err(error) = self.tables.unlink()
-                    {
-                        tracing::warn!(%error, "state store: replaced tables stay behind");
-                    }
-                    waited
-                }
                 Next::Rest => woken.recv().map_err(|_| RecvTimeoutError::Disconnected),
             };
             if waited == Err(RecvTimeoutError::Disconnected) {
                 return;
             }
         }
+    }
+
+    /// Whether rows in memory are becoming a table.
+    fn is_flushing(&self) -> bool {
+        self.shared.is_writing.load(Ordering::Acquire) || self.tables.is_flushing()
     }
 
     /// After a compaction that found the disk full.
@@ -235,7 +252,7 @@ impl Worker<'_> {
         if !has_room && self.tables.level0_runs() >= LEVEL0_RUNS_SHORT {
             self.tables.sort_level0(room)?;
         }
-        let is_flushing = self.tables.is_flushing();
+        let is_flushing = self.is_flushing();
         self.begin_round();
         if let Some(round) = &mut self.round {
             // What is in memory may be what is to go.
@@ -259,10 +276,10 @@ impl Worker<'_> {
     }
 
     fn begin_round(&mut self) {
-        let next = self.tables.next_id();
-        let is_time = next - self.looked_at >= TABLES_PER_ROUND;
+        let is_time = self.shared.written.load(Ordering::Relaxed) >= BYTES_PER_ROUND;
         if self.round.is_none() && (self.shared.is_asked.swap(false, Ordering::AcqRel) || is_time) {
-            self.looked_at = next;
+            self.shared.written.store(0, Ordering::Relaxed);
+            self.shared.is_reclaiming.store(true, Ordering::Release);
             let (begun, bytes) = (Instant::now(), self.tables.bytes());
             self.round = Some(Round { begun, bytes, looks: 0, stage: Stage::Look });
         }

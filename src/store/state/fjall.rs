@@ -8,40 +8,40 @@
 //! - It holds up a writer in a loop that never ends if a worker has died. So [`FjallStore::write`] waits
 //!   beforehand, in a loop that does look.
 //! - It burns a core while it compacts. So compaction is ours (`compact.rs`).
+//!
+//! A small batch goes through fjall's journal into a memtable. A large one is sorted already, and is
+//! written as a table at once.
 
 use super::batch::Batch;
-use super::compact::{Compactor, idle_strategy};
-use super::filter::{Brake, FilterFactory};
-use super::journal::{self, JournalCut};
+use super::compact::Compactor;
+use super::edition::{Edition, Editions};
+use super::filter::Brake;
+use super::journal::JournalCut;
 use super::layers::merged;
+use super::opening::{await_flushes, check_journal, open_behind};
+use super::options::FjallOptions;
 use super::packed::{pack, unpack};
-use super::store::{Forgotten, OpenError, StateError, StateStats, StateStore, StateView};
-use super::tables::{self, Bound, Tables};
-use super::unfinished;
+use super::store::{OpenError, StateError, StateStats, StateStore, StateView};
+use super::tables::{self, Tables};
 use super::unflushed::Unflushed;
 use crate::limits;
-use crate::store::background::come_last;
 use crate::store::home::free_bytes;
-use ::fjall::{
-    AbstractTree, CompressionType, Database, Keyspace, KeyspaceCreateOptions, OwnedWriteBatch,
-    PersistMode, Readable, Snapshot,
-};
+use ::fjall::{AbstractTree, Database, Keyspace, OwnedWriteBatch, PersistMode};
 use bytes::Bytes;
-use std::fs::File;
+use lsm_tree::{InternalValue, SeqNo, ValueType};
+use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
-/// The keyspace of all rows.
-const ROWS: &str = "rows";
-/// fjall's threads: one, which flushes.
-const WORKERS: usize = 1;
 /// Memtables that may wait to be flushed before the active one is allowed to grow beyond its size.
 /// Below fjall's own limit of four, at which it would hold up the writer.
 const SEALED_MEMTABLES_MAX: usize = 2;
 /// Writes wait for a flush when there is as much in memory as this many memtables.
 const MEMTABLES_MAX: u64 = 4;
+/// A batch of one of so many parts of a memtable is worth a table of its own.
+const MEMTABLE_PARTS_OF_TABLE: u64 = 6;
 /// Between two looks at whether there is room again.
 const ROOM_POLL: Duration = Duration::from_millis(5);
 /// Free bytes below which nothing is written: fjall takes no more writes for good after one that found
@@ -54,52 +54,12 @@ const SHORT_BYTES: u64 = 4 * limits::DISK_LOW_BYTES;
 const MEMTABLE_PARTS_IN_NEED: u64 = 8;
 /// Between two looks at whether the disk has room again.
 const DISK_POLL: Duration = Duration::from_millis(100);
-/// fjall looks which old versions of rows are still needed when a memtable is rotated, or at every so
-/// many closed snapshots.
-const SNAPSHOTS_PER_LOOK: u32 = 10_000;
-
-/// How a [`FjallStore`] is opened.
-#[derive(Clone)]
-pub struct FjallOptions {
-    /// The block cache, bytes.
-    pub cache_bytes: u64,
-    /// A memtable, bytes; up to `MEMTABLES_MAX` times this may be in memory, and one batch.
-    pub memtable_bytes: u64,
-    /// How large tables become, bytes on disk: a compaction has the one in memory that it writes.
-    pub table_bytes: u64,
-    /// Large rows are packed, which earlier versions cannot read.
-    pub packs: Arc<AtomicBool>,
-    /// Runs in level 0 at which writes wait for compaction, which has a row of each in memory.
-    pub level0_runs_max: usize,
-    /// Tables that are kept open.
-    pub open_tables_max: usize,
-    /// A store that would cost more than to write so many bytes is not rewritten whole to give back
-    /// space, but a few tables at a time, because ordinary compaction has to wait in the meantime.
-    pub reclaim_whole_bytes_max: u64,
-    /// Which rows may be dropped.
-    pub forgotten: Forgotten,
-}
-
-impl Default for FjallOptions {
-    fn default() -> Self {
-        Self {
-            cache_bytes: limits::BLOCK_CACHE_BYTES,
-            memtable_bytes: limits::MEMTABLE_BYTES,
-            table_bytes: limits::TABLE_BYTES,
-            packs: Arc::new(true.into()),
-            level0_runs_max: limits::LEVEL0_RUNS_MAX,
-            open_tables_max: limits::OPEN_TABLES_MAX,
-            // At some 150 MB/s this takes less time than level 0 takes to fill at full write speed.
-            reclaim_whole_bytes_max: 512 * 1024 * 1024,
-            forgotten: Arc::new(|_| false),
-        }
-    }
-}
 
 /// The rows of a node on its disk.
 pub struct FjallStore {
     // The thread first: it is joined before the database is closed.
     compactor: Compactor,
+    editions: Arc<Editions>,
     rows: Keyspace,
     database: Database,
     memtable_bytes_max: u64,
@@ -137,12 +97,14 @@ impl FjallStore {
         let replayed = rows.tree.active_memtable();
         let unflushed = Unflushed::new(options.memtable_bytes.min(limits::MEMTABLE_BYTES));
         replayed.iter().for_each(|row| unflushed.add(tables::hash(&row.key.user_key)));
-        let forgotten = Arc::clone(&options.forgotten);
-        let tables = Tables::new(rows.clone(), bound(&database), forgotten, options.table_bytes);
+        let visible = database.supervisor.snapshot_tracker.get_ref();
+        let editions = Arc::new(Editions::new(rows.clone(), visible));
+        let tables = Tables::new(rows.clone(), Arc::clone(&editions), options);
         let compactor = Compactor::start(tables, options.reclaim_whole_bytes_max, stop)
             .map_err(|source| OpenError::Io { dir: dir.to_path_buf(), source })?;
         Ok(Self {
             compactor,
+            editions,
             database,
             rows,
             memtable_bytes_max: options.memtable_bytes,
@@ -169,7 +131,7 @@ impl FjallStore {
         if let Some(failure) = self.compactor.failure() {
             return Err(StateError::Fatal(failure.to_string()));
         }
-        self.database.persist(PersistMode::Buffer).map_err(|error| fatal(&error))
+        self.database.persist(PersistMode::Buffer).map_err(fatal)
     }
 
     /// Waits until flushing and compaction have caught up far enough for a batch of so many bytes.
@@ -230,15 +192,71 @@ impl FjallStore {
         }
     }
 
-    fn commit(&self, batch: OwnedWriteBatch, bytes: u64) -> Result<(), StateError> {
-        batch.commit().map_err(|error| fatal(&error))?;
-        self.memtable_bytes.fetch_add(bytes, Ordering::Relaxed);
+    /// The rows of these batches as they are stored, in the order of their keys.
+    fn stored<'a>(
+        &self,
+        batches: &'a [Arc<Batch>],
+    ) -> impl Iterator<Item = (&'a [u8], Option<Cow<'a, [u8]>>)> + use<'a> {
+        let packs = self.packs.load(Ordering::Relaxed);
+        merged(batches.iter().rev().map(AsRef::as_ref), &[]).map(move |(key, value)| {
+            (key, value.bytes().map(|value| if packs { pack(key, value) } else { value.into() }))
+        })
+    }
+
+    fn write_memtable(&self, batches: &[Arc<Batch>], bytes: usize) -> Result<(), StateError> {
+        let rows = batches.iter().map(|batch| batch.len()).sum();
+        let mut out = OwnedWriteBatch::with_capacity(self.database.clone(), rows)
+            .durability(Some(PersistMode::Buffer));
+        for (key, value) in self.stored(batches) {
+            self.unflushed.add(tables::hash(key));
+            match value {
+                Some(value) => out.insert(&self.rows, key, value.as_ref()),
+                None => out.remove(&self.rows, key),
+            }
+        }
+        out.commit().map_err(fatal)?;
+        self.memtable_bytes.fetch_add(bytes as u64, Ordering::Relaxed);
         Ok(())
     }
 
-    fn batch(&self, rows: usize) -> OwnedWriteBatch {
-        OwnedWriteBatch::with_capacity(self.database.clone(), rows)
-            .durability(Some(PersistMode::Buffer))
+    /// Whether these batches are better written as a table, and may be.
+    fn is_for_table(&self, batches: &[Arc<Batch>], bytes: usize) -> bool {
+        // At a start fjall replays what is newer than any row of a table (`Database::recover`). So
+        // one row of this table has to outlast compaction, as that of an applied index does.
+        batches.iter().any(|batch| !batch.applied().is_empty())
+            && bytes as u64 >= self.memtable_bytes_max / MEMTABLE_PARTS_OF_TABLE
+            && free_bytes(&self.dir) >= SHORT_BYTES
+            // That keeps new tables out for seconds.
+            && !self.compactor.is_reclaiming()
+    }
+
+    /// Makes tables of all memtables, which would hide newer rows in a table. False if not now.
+    fn flush(&self) -> Result<bool, StateError> {
+        if self.memtable_bytes.load(Ordering::Relaxed) > 0 && !self.rotate()? {
+            return Ok(false);
+        }
+        await_flushes(&self.database, &self.rows).map_err(fatal)?;
+        Ok(true)
+    }
+
+    /// All or nothing, and synced. No memtable has rows.
+    fn write_table(&self, batches: &[Arc<Batch>]) -> lsm_tree::Result<()> {
+        let tree = &self.rows.tree;
+        // Whoever clears away unknown tables, or needs level 0 empty, takes it, too.
+        let _flushing = tree.get_flush_lock();
+        let number = self.database.supervisor.seqno.next();
+        let rows = self.stored(batches).map(|(key, value)| {
+            Ok(match value {
+                Some(value) => {
+                    InternalValue::from_components(key, value.as_ref(), number, ValueType::Value)
+                }
+                None => InternalValue::new_tombstone(key, number),
+            })
+        });
+        if let Some((tables, _)) = tree.flush_to_tables(rows)? {
+            tree.register_tables(&tables, None, None, &[], self.editions.bound())?;
+        }
+        self.editions.renew()
     }
 
     /// Hands the active memtable over to be flushed; false if too many wait for that already.
@@ -247,26 +265,24 @@ impl FjallStore {
             return Ok(false);
         }
         self.memtable_bytes.store(0, Ordering::Relaxed);
-        if self.rows.rotate_memtable().map_err(|error| fatal(&error))? {
+        if self.rows.rotate_memtable().map_err(fatal)? {
+            self.editions.renew().map_err(fatal)?;
             self.unflushed.sealed();
         }
         self.compactor.wake();
         Ok(true)
-    }
-
-    fn snapshot(&self) -> FjallView {
-        FjallView { snapshot: self.database.snapshot(), rows: self.rows.clone() }
     }
 }
 
 impl StateStore for FjallStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
         let hash = tables::hash(key);
-        let value = match self.unflushed.may_have(hash) {
-            true => self.rows.get(key),
-            false => tables::flushed(&self.rows, key, hash).map_err(Into::into),
+        // The filter first: it forgets a memtable after the edition with its table has come.
+        let row = match self.unflushed.may_have(hash) {
+            true => self.editions.newest().find(key, hash, SeqNo::MAX),
+            false => self.editions.newest().find_flushed(key, hash),
         };
-        value.map_err(|error| fatal(&error))?.map(|value| given(key, &value)).transpose()
+        given(key, row.map_err(fatal)?)
     }
 
     fn range(
@@ -275,40 +291,35 @@ impl StateStore for FjallStore {
         to: &[u8],
         each: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), StateError> {
-        self.snapshot().range(from, to, each)
+        FjallView { edition: self.editions.newest(), bound: SeqNo::MAX }.range(from, to, each)
     }
 
     fn write(&self, batches: &[Arc<Batch>]) -> Result<(), StateError> {
-        self.wait_for_room(batches.iter().map(|batch| batch.bytes()).sum())?;
-        let mut out = self.batch(batches.iter().map(|batch| batch.len()).sum());
-        let packs = self.packs.load(Ordering::Relaxed);
-        let mut bytes = 0;
-        for (key, value) in merged(batches.iter().rev().map(AsRef::as_ref), &[]) {
-            self.unflushed.add(tables::hash(key));
-            let value = value.bytes();
-            match value {
-                Some(value) if packs => out.insert(&self.rows, key, pack(key, value).as_ref()),
-                Some(value) => out.insert(&self.rows, key, value),
-                None => out.remove(&self.rows, key),
-            }
-            bytes += key.len() + value.map_or(0, <[u8]>::len) + super::ROW_OVERHEAD_BYTES;
+        let bytes = batches.iter().map(|batch| batch.bytes()).sum();
+        self.wait_for_room(bytes)?;
+        self.compactor.count(bytes);
+        if !(self.is_for_table(batches, bytes) && self.flush()?) {
+            return self.write_memtable(batches, bytes);
         }
-        self.commit(out, bytes as u64)
+        let written = self.compactor.beside(|| self.write_table(batches));
+        written.map_err(fatal)
     }
 
     fn persist(&self) -> Result<(), StateError> {
         // Sealed journals were synced when they were sealed, tables when they were written.
-        self.database.persist(PersistMode::SyncData).map_err(|error| fatal(&error))
+        self.database.persist(PersistMode::SyncData).map_err(fatal)
     }
 
     fn view(&self) -> Box<dyn StateView> {
-        Box::new(self.snapshot())
+        Box::new(FjallView { edition: self.editions.newest(), bound: self.editions.bound() })
     }
 
     fn maintain(&self) -> Result<(), StateError> {
-        if self.rows.sealed_memtable_count() == 0 {
+        if self.unflushed.has_sealed() && self.rows.sealed_memtable_count() == 0 {
+            self.editions.renew().map_err(fatal)?;
             self.unflushed.flushed();
         }
+        self.editions.let_go();
         let is_short = free_bytes(&self.dir) < SHORT_BYTES;
         let parts = if is_short { MEMTABLE_PARTS_IN_NEED } else { 1 };
         let bytes = self.memtable_bytes.load(Ordering::Relaxed);
@@ -344,21 +355,24 @@ impl StateStore for FjallStore {
     }
 }
 
-/// A stored value as it was given.
-fn given(key: &[u8], stored: &[u8]) -> Result<Bytes, StateError> {
-    Ok(unpack(key, stored)?.unwrap_or_else(|| Bytes::copy_from_slice(stored)))
+fn fatal(error: impl Into<::fjall::Error>) -> StateError {
+    StateError::Fatal(match error.into() {
+        ::fjall::Error::Poisoned => {
+            "an earlier write, flush or compaction failed (a full or failing disk?)".to_string()
+        }
+        error => error.to_string(),
+    })
 }
 
-/// A snapshot of fjall's: it pins nothing but a number, and the tables that number can see.
+/// The rows of an edition below a number.
 struct FjallView {
-    snapshot: Snapshot,
-    rows: Keyspace,
+    edition: Arc<Edition>,
+    bound: SeqNo,
 }
 
 impl StateView for FjallView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
-        let value = self.snapshot.get(&self.rows, key).map_err(|error| fatal(&error))?;
-        value.map(|value| given(key, &value)).transpose()
+        given(key, self.edition.find(key, tables::hash(key), self.bound).map_err(fatal)?)
     }
 
     fn range(
@@ -367,13 +381,10 @@ impl StateView for FjallView {
         to: &[u8],
         each: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), StateError> {
-        if from >= to {
-            return Ok(());
-        }
-        for row in self.snapshot.range(&self.rows, from..to) {
-            let (key, value) = row.into_inner().map_err(|error| fatal(&error))?;
-            let unpacked = unpack(&key, &value)?;
-            if !each(&key, unpacked.as_deref().unwrap_or(&value)) {
+        for row in self.edition.range(from, to, self.bound) {
+            let InternalValue { key, value } = row.map_err(fatal)?;
+            let unpacked = unpack(&key.user_key, &value)?;
+            if !each(&key.user_key, unpacked.as_deref().unwrap_or(&value)) {
                 break;
             }
         }
@@ -381,111 +392,11 @@ impl StateView for FjallView {
     }
 }
 
-fn fatal(error: &::fjall::Error) -> StateError {
-    StateError::Fatal(match error {
-        ::fjall::Error::Poisoned => {
-            "an earlier write, flush or compaction failed (a full or failing disk?)".to_string()
-        }
-        error => error.to_string(),
-    })
+/// The value of a stored row as it was given.
+fn given(key: &[u8], row: Option<InternalValue>) -> Result<Option<Bytes>, StateError> {
+    let Some(row) = row.filter(|row| !row.is_tombstone()) else { return Ok(None) };
+    Ok(unpack(key, &row.value)?.or_else(|| Some(Bytes::copy_from_slice(&row.value))))
 }
 
-fn damaged(dir: &Path, reason: String) -> OpenError {
-    OpenError::Damaged { dir: dir.to_path_buf(), reason }
-}
-
-/// Checks the folder and its journal under fjall's own lock.
-fn check_journal(dir: &Path) -> Result<Option<JournalCut>, OpenError> {
-    let io = |source| OpenError::Io { dir: dir.to_path_buf(), source };
-    let lock = match File::open(dir.join("lock")) {
-        Ok(lock) => lock,
-        // Nothing there yet.
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(io(error)),
-    };
-    match lock.try_lock() {
-        Ok(()) => {}
-        Err(std::fs::TryLockError::WouldBlock) => {
-            return Err(OpenError::Locked { dir: dir.to_path_buf() });
-        }
-        Err(std::fs::TryLockError::Error(error)) => return Err(io(error)),
-    }
-    match unfinished::clear(dir).map_err(io)? {
-        true => return Ok(None),
-        false if !dir.join("version").exists() => {
-            return Err(damaged(dir, "its file `version` is gone".to_string()));
-        }
-        false => {}
-    }
-    journal::check(dir)
-        .map_err(|error| io(std::io::Error::new(error.source.kind(), error.to_string())))
-}
-
-/// Opens it on a thread that comes last: fjall starts its own thread there, which inherits that.
-fn open_behind(
-    dir: &Path,
-    options: &FjallOptions,
-    brake: &Brake,
-) -> Result<(Database, Keyspace), OpenError> {
-    let open = || {
-        come_last();
-        open_database(dir, options, brake.clone())
-    };
-    let opened = std::thread::scope(|scope| {
-        let opener = std::thread::Builder::new().name("state-open".to_string());
-        opener.spawn_scoped(scope, open).map(std::thread::ScopedJoinHandle::join)
-    });
-    // fjall asserts things about file names that anyone can break.
-    opened
-        .map_err(|source| OpenError::Io { dir: dir.to_path_buf(), source })?
-        .unwrap_or_else(|_| Err(damaged(dir, "fjall gave up on its files".to_string())))
-}
-
-/// Old versions of rows that no view needs any more are below this.
-pub(super) fn bound(database: &Database) -> Bound {
-    let supervisor = database.supervisor.clone();
-    Box::new(move || {
-        for _ in 0..SNAPSHOTS_PER_LOOK {
-            drop(supervisor.snapshot_tracker.open());
-        }
-        supervisor.snapshot_tracker.get_seqno_safe_to_gc()
-    })
-}
-
-pub(super) fn open_database(
-    dir: &Path,
-    options: &FjallOptions,
-    brake: Brake,
-) -> Result<(Database, Keyspace), OpenError> {
-    let forgotten = Arc::clone(&options.forgotten);
-    let database = Database::builder(dir)
-        .cache_size(options.cache_bytes)
-        .max_cached_files(Some(options.open_tables_max))
-        .worker_threads(WORKERS)
-        // The log has these bytes already; compressing them here would only cost time.
-        .journal_compression(CompressionType::None)
-        .with_compaction_filter_factories(Arc::new(move |_| {
-            Some(Arc::new(FilterFactory::new(Arc::clone(&forgotten), brake.clone())))
-        }))
-        .open()
-        .map_err(|error| open_error(dir, error))?;
-    let rows = database
-        .keyspace(ROWS, || {
-            KeyspaceCreateOptions::default()
-                .max_memtable_size(u64::MAX)
-                .compaction_strategy(Arc::new(idle_strategy()))
-        })
-        .map_err(|error| open_error(dir, error))?;
-    Ok((database, rows))
-}
-
-fn open_error(dir: &Path, error: ::fjall::Error) -> OpenError {
-    let dir: PathBuf = dir.to_path_buf();
-    match error {
-        ::fjall::Error::Locked => OpenError::Locked { dir },
-        ::fjall::Error::Io(source) | ::fjall::Error::Storage(lsm_tree::Error::Io(source)) => {
-            OpenError::Io { dir, source }
-        }
-        error => OpenError::Damaged { dir, reason: error.to_string() },
-    }
-}
+#[cfg(test)]
+mod tests;

@@ -22,12 +22,15 @@ mod chunk;
 mod compact;
 #[cfg(test)]
 mod conformance;
+mod edition;
 mod filter;
 mod fjall;
 mod journal;
 mod key;
 mod layers;
 mod model;
+mod opening;
+mod options;
 mod overlay;
 mod packed;
 mod queue;
@@ -46,9 +49,10 @@ mod tests;
 
 pub use batch::{Batch, BatchNumber, FrozenBatch, OverlayId, ROW_OVERHEAD_BYTES};
 pub use chunk::{Chunk, next_chunk};
-pub use fjall::{FjallOptions, FjallStore};
+pub use fjall::FjallStore;
 pub use journal::{JournalCut, JournalError};
 pub use model::ModelStore;
+pub use options::FjallOptions;
 pub use overlay::{FROZEN_BATCHES_MAX, Overlay};
 pub use queue::{BULK_BATCHES_MAX, Command, QUEUE_COMMANDS_MAX, SubmitError};
 pub use room::OverlayRoom;

@@ -30,10 +30,12 @@ use std::sync::{Arc, OnceLock};
 pub const FROZEN_BATCHES_MAX: usize = 3;
 /// A larger value that is read is not kept: it would push out too many others.
 const READ_BYTES_MAX: usize = 128 * 1024;
-/// Fewer bytes of rows cost the store little, and an ordinary step changes no more.
+/// Fewer bytes of rows cost the store little.
 const LITTLE_BYTES: usize = 1024 * 1024;
 /// Rows are hot if there was one change of an active row for each so many of them.
 const ROWS_PER_REWRITE: usize = 16;
+/// Removed rows that leave the cache at a time: half a millisecond.
+const FORGOTTEN_ROWS_MAX: usize = 2_048;
 
 /// Rows applied and not yet written. See the module.
 pub struct Overlay {
@@ -41,14 +43,12 @@ pub struct Overlay {
     store: Arc<dyn StateStore>,
     cache: RefCell<RowCache>,
     active: Active,
-    /// Oldest first, each with what its rows take in the cache.
-    frozen: VecDeque<(FrozenBatch, usize)>,
+    /// Oldest first.
+    frozen: VecDeque<Frozen>,
     frozen_bytes: usize,
     last_frozen: BatchNumber,
-    /// How many rows were active when the step began that is under way.
-    step: Option<usize>,
-    /// What active rows held before this step changed them.
-    undo: Batch,
+    /// The last written batch that removed rows, and those of them that are still to leave the cache.
+    removed: (BatchNumber, Vec<RowId>),
     /// The first read of the store that failed.
     error: OnceLock<StateError>,
     room: Arc<OverlayRoom>,
@@ -64,6 +64,15 @@ struct Active {
     bytes: usize,
     /// Changes of rows that were active already.
     rewrites: usize,
+}
+
+/// A batch on its way to the store.
+struct Frozen {
+    sent: FrozenBatch,
+    /// What its rows take in the cache.
+    bytes: usize,
+    /// Those that it removes.
+    removed: Vec<RowId>,
 }
 
 impl Overlay {
@@ -84,8 +93,7 @@ impl Overlay {
             frozen: VecDeque::new(),
             frozen_bytes: 0,
             last_frozen: BatchNumber(0),
-            step: None,
-            undo: Batch::new(),
+            removed: Default::default(),
             cache: RefCell::default(),
             error: OnceLock::new(),
             room,
@@ -110,30 +118,9 @@ impl Overlay {
         self.shrink();
     }
 
-    /// Starts a step that can be taken back as a whole: the apply of one entry.
-    ///
-    /// # Panics
-    /// When a step is under way.
-    pub fn begin_step(&mut self) {
-        assert!(self.step.is_none(), "a step inside a step");
-        self.step = Some(self.active.rows.get_mut().all().len());
-    }
-
-    /// The step succeeded: with it, `group` is applied up to `index`. Also without a step begun.
-    pub fn end_step(&mut self, group: GroupId, index: Index) {
-        self.step = None;
-        self.undo.clear(LITTLE_BYTES);
+    /// With the rows so far, `group` is applied up to `index`.
+    pub fn set_applied(&mut self, group: GroupId, index: Index) {
         self.active.applied.insert(group, index);
-    }
-
-    /// The step failed half way (a panic, a read error): everything is as it was when it began. Without
-    /// a step under way this does nothing.
-    pub fn undo_step(&mut self) {
-        let Some(before) = self.step.take() else { return };
-        for (key, value) in std::mem::take(&mut self.undo).newest_first() {
-            self.set(key, value);
-        }
-        self.take_back(|number, _| number >= before);
     }
 
     /// Whether there is something to freeze and room for it on the way to the store.
@@ -154,25 +141,37 @@ impl Overlay {
         self.frozen.len() < FROZEN_BATCHES_MAX
     }
 
-    /// Throws away the changes of keys with this prefix, and what was said of `group`: the rows
-    /// are as they were at the last freeze.
-    ///
-    /// # Panics
-    /// When a step is under way.
+    /// Throws away the changes of keys with this prefix, and what was said of `group`.
     pub fn discard(&mut self, prefix: &[u8], group: GroupId) {
-        assert!(self.step.is_none(), "a step under way is undone, not discarded");
         self.active.applied.remove(&group);
-        self.take_back(|_, key| key.starts_with(prefix));
-        self.cache.borrow_mut().shrink(0, self.last_written());
+        self.take_back(prefix);
+    }
+
+    /// The rows with this prefix are as they were at the last freeze. All that the store has leaves the cache.
+    pub fn take_back(&mut self, prefix: &[u8]) {
+        let written = self.last_written();
+        let cache = self.cache.get_mut();
+        for &id in self.active.rows.take().all() {
+            let row = cache.row(id);
+            if !row.key().starts_with(prefix) {
+                self.active.rows.get_mut().push(id, row.key());
+                continue;
+            }
+            self.active.bytes -= row.bytes();
+            let key = row.key().to_vec();
+            cache.forget(id);
+            let mut frozen = self.frozen.iter().rev();
+            let before = frozen.find_map(|one| Some((one.sent.batch.get(&key)?, one.sent.number)));
+            if let Some((value, batch)) = before {
+                cache.add(&key, value, batch);
+            }
+        }
+        cache.shrink(0, written);
     }
 
     /// Takes the active rows for the state thread; `None` if [`Overlay::can_freeze`] is false. Hand the
-    /// batches on in the order of their numbers.
-    ///
-    /// # Panics
-    /// When a step is under way.
+    /// batches on in the order of their numbers. Not in the middle of an entry.
     pub fn freeze(&mut self) -> Option<FrozenBatch> {
-        assert!(self.step.is_none(), "half a step must not reach the store");
         if !self.can_freeze() {
             return None;
         }
@@ -182,23 +181,46 @@ impl Overlay {
         let rows = changed.all().iter().map(|id| cache.row(*id));
         let small_bytes = rows.clone().map(|row| row.small_bytes()).sum();
         let mut batch = Batch::with_capacity(rows.len(), small_bytes);
-        rows.for_each(|row| batch.push(row.key(), row.value()));
+        let mut removed = Vec::new();
+        for (id, row) in changed.all().iter().zip(rows) {
+            batch.push(row.key(), row.value());
+            removed.extend(row.value().bytes().is_none().then_some(*id));
+        }
         applied.into_iter().for_each(|(group, index)| batch.set_applied(group, index));
         let frozen =
             FrozenBatch { overlay: self.id, number: self.last_frozen, batch: batch.into() };
         self.frozen_bytes += bytes;
-        self.frozen.push_back((frozen.clone(), bytes));
+        self.frozen.push_back(Frozen { sent: frozen.clone(), bytes, removed });
         Some(frozen)
     }
 
     /// The store has all batches up to this one.
     pub fn written(&mut self, up_to: BatchNumber) {
-        while self.frozen.front().is_some_and(|(first, _)| first.number <= up_to) {
-            if let Some((_, bytes)) = self.frozen.pop_front() {
-                self.frozen_bytes -= bytes;
+        let written = self.frozen.iter().take_while(|one| one.sent.number <= up_to).count();
+        for Frozen { sent, bytes, removed } in self.frozen.drain(..written) {
+            self.frozen_bytes -= bytes;
+            if !removed.is_empty() {
+                self.removed = (sent.number, removed);
             }
         }
         self.shrink();
+    }
+
+    /// Lets some removed rows leave the cache: the store knows, and hardly any is asked for again.
+    pub fn forget_removed(&mut self) {
+        let (cache, (batch, ids)) = (self.cache.get_mut(), &mut self.removed);
+        for id in ids.drain(ids.len().saturating_sub(FORGOTTEN_ROWS_MAX)..) {
+            // Unless it has been written again.
+            if cache.row(id).batch == *batch {
+                cache.forget(id);
+            }
+        }
+    }
+
+    /// Whether [`Overlay::forget_removed`] has more to do.
+    #[must_use]
+    pub fn has_removed(&self) -> bool {
+        !self.removed.1.is_empty()
     }
 
     /// Bytes of all rows not yet written.
@@ -214,12 +236,15 @@ impl Overlay {
             || self.active.bytes >= limits::STATE_BATCH_BYTES && !self.is_hot()
     }
 
-    /// Whether many rows are active, and are changed again and again: the longer they wait, the less the
-    /// store has to write.
+    /// Whether so much is active that it pays to wait for more: the store takes large batches at less cost.
     #[must_use]
-    pub fn is_hot(&self) -> bool {
+    pub fn is_busy(&self) -> bool {
         self.active.bytes >= LITTLE_BYTES
-            && self.active.rewrites * ROWS_PER_REWRITE >= self.active.rows.borrow().all().len()
+    }
+
+    /// Whether rows are changed again and again: the longer they wait, the less the store has to write.
+    fn is_hot(&self) -> bool {
+        self.active.rewrites * ROWS_PER_REWRITE >= self.active.rows.borrow().all().len()
     }
 
     /// Whether it holds as much as it may.
@@ -248,7 +273,7 @@ impl Overlay {
     }
 
     /// The first read that failed since this was last asked. [`Rows`] cannot say so; whatever was
-    /// applied since may rest on rows that seemed to be missing, so take the step back and stop.
+    /// applied since may rest on rows that seemed to be missing, so discard it and stop.
     pub fn take_error(&mut self) -> Option<StateError> {
         self.error.take()
     }
@@ -269,9 +294,6 @@ impl Overlay {
         let id = known.unwrap_or_else(|| cache.add(key, value, batch));
         let row = cache.row(id);
         if known.is_some() && row.batch == batch {
-            if self.step.is_some() {
-                self.undo.push(key, row.value());
-            }
             self.active.bytes -= row.bytes();
             self.active.rewrites += usize::from(matches!(value, Value::Small(_)));
         } else {
@@ -284,33 +306,13 @@ impl Overlay {
         self.shrink();
     }
 
-    /// Some active rows, chosen by how many came before them and by their keys, are as at the last freeze.
-    fn take_back(&mut self, is_meant: impl Fn(usize, &[u8]) -> bool) {
-        let cache = self.cache.get_mut();
-        for (number, &id) in self.active.rows.take().all().iter().enumerate() {
-            let row = cache.row(id);
-            if !is_meant(number, row.key()) {
-                self.active.rows.get_mut().push(id, row.key());
-                continue;
-            }
-            self.active.bytes -= row.bytes();
-            let key = row.key().to_vec();
-            cache.forget(id);
-            let mut frozen = self.frozen.iter().rev();
-            let before = frozen.find_map(|(one, _)| Some((one.batch.get(&key)?, one.number)));
-            if let Some((value, batch)) = before {
-                cache.add(&key, value, batch);
-            }
-        }
-    }
-
     /// The rows of `from..to` that the store does not have yet, removals too. They are copies, so that who
     /// looks at one may read others.
     fn unwritten(&self, from: &[u8], to: &[u8]) -> impl Iterator<Item = (Vec<u8>, Option<Bytes>)> {
         let first_active = move |from: &[u8]| -> Option<RowId> {
             self.active.rows.borrow_mut().first(&self.cache.borrow(), from, to)
         };
-        let frozen = merged(self.frozen.iter().rev().map(|(one, _)| one.batch.as_ref()), from);
+        let frozen = merged(self.frozen.iter().rev().map(|one| one.sent.batch.as_ref()), from);
         let mut frozen = frozen.take_while(move |(key, _)| *key < to).peekable();
         let mut active = first_active(from);
         std::iter::from_fn(move || {

@@ -58,8 +58,8 @@ pub enum OpenError {
     },
 }
 
-/// The rows as they were at one moment. While a view lives, the store keeps what it needs of old
-/// tables, so views should not live for ever.
+/// The rows as they were at one moment. While a view lives, the store keeps the tables and
+/// memtables of that moment, so views should not live for ever.
 pub trait StateView: Send {
     /// The value of `key`, if it had one.
     ///

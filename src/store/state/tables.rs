@@ -15,14 +15,16 @@
 //!
 //! Only the thread that compacts may call what changes tables: nobody else merges any.
 
+use super::edition::{Editions, find_in};
 use super::filter::with_shadow;
+use super::options::FjallOptions;
 use super::shadow::{Shadow, Sorted};
 use super::store::Forgotten;
 use crate::limits::{self, TABLE_BYTES};
 use ::fjall::{AbstractTree, Keyspace, compaction::Leveled};
 use lsm_tree::compaction::{CompactionStrategy, MoveDown, PullDown};
 use lsm_tree::table::filter::standard_bloom::Builder;
-use lsm_tree::{InternalValue, SeqNo, Table, TableId, UserKey, UserValue};
+use lsm_tree::{InternalValue, SeqNo, Table, TableId, UserKey};
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::fs;
@@ -37,13 +39,12 @@ const LANE: u8 = LAST - 1;
 /// The most that one step of ordinary compaction merges below level 0, usually: a table and what
 /// it overlaps in the next level, which is ten times as large.
 const STEP_BYTES: u64 = 11 * TABLE_BYTES;
+/// With so many tables in level 0 lsm-tree's leveled strategy merges it, however small they are.
+const LEVEL0_TABLES: usize = 4;
 /// Keys looked at in a table to find out how much of it is dead.
 const SAMPLES: u64 = 16;
 /// What is longer than the key of any row: the prefix of a row, its hash, and the largest key.
 const NO_KEY_BYTES: usize = limits::KEY_BYTES_MAX + 64;
-
-/// Old versions of rows below this sequence number may go.
-pub(super) type Bound = Box<dyn Fn() -> SeqNo + Send>;
 
 /// How much of something is dead, bytes on disk. An estimate.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -89,56 +90,34 @@ pub(super) fn hash(key: &[u8]) -> u64 {
     Builder::get_hash(key)
 }
 
-/// The value of a key that is in no memtable: the last step of lsm-tree's own `get`.
-pub(super) fn flushed(
-    rows: &Keyspace,
-    key: &[u8],
-    hash: u64,
-) -> lsm_tree::Result<Option<UserValue>> {
-    let version = rows.tree.current_version();
-    let runs = version.iter_levels().flat_map(|level| level.iter());
-    for table in runs.filter_map(|run| run.get_for_key(key)) {
-        if let Some(row) = table.get(key, SeqNo::MAX, hash)? {
-            return Ok((!row.is_tombstone()).then_some(row.value));
-        }
-    }
-    Ok(None)
-}
-
 /// Whether one of these has the key, whatever it says of it.
 fn has(runs: &[Sorted], key: &[u8]) -> lsm_tree::Result<bool> {
-    let hash = hash(key);
-    for sorted in runs {
-        let at = sorted.partition_point(|table| table.metadata.key_range.max().as_ref() < key);
-        let table = sorted.get(at).filter(|table| table.metadata.key_range.contains_key(key));
-        if let Some(table) = table
-            && table.get(key, SeqNo::MAX, hash)?.is_some()
-        {
-            return Ok(true);
-        }
-    }
-    Ok(false)
+    Ok(find_in(runs, key, hash(key))?.is_some())
 }
 
 /// See the module's first lines.
 pub(super) struct Tables {
     rows: Keyspace,
-    bound: Bound,
+    editions: Arc<Editions>,
     forgotten: Forgotten,
     /// How large tables become.
     table_bytes: u64,
+    /// Level 0 is worth merging with so many bytes, or runs.
+    level0_worth: (u64, usize),
     /// The first number that a compaction gave to its tables before it failed.
     orphans: Cell<Option<TableId>>,
 }
 
 impl Tables {
-    pub(super) fn new(
-        rows: Keyspace,
-        bound: Bound,
-        forgotten: Forgotten,
-        table_bytes: u64,
-    ) -> Self {
-        Self { rows, bound, forgotten, table_bytes, orphans: Cell::new(None) }
+    pub(super) fn new(rows: Keyspace, editions: Arc<Editions>, options: &FjallOptions) -> Self {
+        Self {
+            rows,
+            editions,
+            forgotten: Arc::clone(&options.forgotten),
+            table_bytes: options.table_bytes,
+            level0_worth: (2 * options.memtable_bytes, options.level0_runs_max / 2),
+            orphans: Cell::new(None),
+        }
     }
 
     pub(super) fn keyspace(&self) -> Keyspace {
@@ -166,7 +145,7 @@ impl Tables {
     }
 
     /// The number that the next table gets.
-    pub(super) fn next_id(&self) -> TableId {
+    fn next_id(&self) -> TableId {
         self.rows.tree.next_table_id()
     }
 
@@ -188,21 +167,21 @@ impl Tables {
 
     /// One step of ordinary compaction; false if there was nothing to do.
     pub(super) fn compact(&self) -> lsm_tree::Result<bool> {
-        self.changes(self.leveled())
+        // Small runs wait for more: each merge rewrites all of the next level.
+        let (runs, (bytes_min, runs_min)) = (self.level0_runs(), self.level0_worth);
+        let waits = (LEVEL0_TABLES..runs_min).contains(&runs) && self.levels()[0] < bytes_min;
+        Ok(!waits && self.changes(self.leveled())?)
     }
 
     /// One step of merging everything into the last level; false if nothing is left to merge.
     pub(super) fn sink(&self) -> lsm_tree::Result<bool> {
-        let has_sunk = self.changes(self.every_level_is_too_large())?;
-        self.unlink()?;
-        Ok(has_sunk)
+        self.changes(self.every_level_is_too_large())
     }
 
     /// Rewrites everything.
     pub(super) fn compact_whole(&self) -> lsm_tree::Result<()> {
         let tree = &self.rows.tree;
-        self.watched(|| tree.major_compact(self.table_bytes, (self.bound)()))?;
-        self.unlink()
+        self.watched(|| tree.major_compact(self.table_bytes, self.editions.bound()))
     }
 
     /// Merges level 0 if that fits: into the next level while that is small, else into one of its
@@ -214,7 +193,7 @@ impl Tables {
         let is_small = next < LANE && levels[usize::from(next)] <= 4 * TABLE_BYTES && fits(next);
         let to = if is_small || next == 1 { next } else { next - 1 };
         if levels[0] > 0 && fits(to) {
-            self.apply(PullDown(0, to), (self.bound)())?;
+            self.apply(PullDown(0, to), self.editions.bound())?;
         }
         Ok(())
     }
@@ -239,15 +218,15 @@ impl Tables {
         self.apply(MoveDown(0, LANE), 0)?;
         let (min, max) = (first_key(&chosen[0]), last_key(&chosen[chosen.len() - 1]));
         let shadow = Shadow::between(above, min, max);
-        let merged =
-            with_shadow(shadow, || self.apply(self.every_level_is_too_large(), (self.bound)()));
+        let merged = with_shadow(shadow, || {
+            self.apply(self.every_level_is_too_large(), self.editions.bound())
+        });
         if merged.is_err() {
             // The marker would be in the way. In level 0 it is merged with what comes next.
             self.apply(MoveDown(LANE, 0), 0)?;
         }
         drop(flush_lock);
         merged?;
-        self.unlink()?;
         Ok(true)
     }
 
@@ -319,22 +298,6 @@ impl Tables {
         Ok(())
     }
 
-    /// Lets go of tables that were replaced, as far as no view needs them. The tree keeps the last
-    /// of its versions that is older than all views, so the one without them must not be the
-    /// newest.
-    pub(super) fn unlink(&self) -> lsm_tree::Result<()> {
-        self.apply(MoveDown(LANE, LANE), 0)?;
-        let bound = (self.bound)();
-        let path = &self.rows.tree.tree_config().path;
-        self.rows.tree.get_version_history_lock().maintenance(path, bound)
-    }
-
-    /// Whether there may be replaced tables that a view needed when they were last to go.
-    pub(super) fn keeps_replaced(&self) -> bool {
-        // One version besides the newest is always there.
-        self.rows.tree.version_free_list_len() > 1
-    }
-
     /// Moves levels up until the lane is empty, if there is an empty one to move them to.
     fn clear_lane(&self) -> lsm_tree::Result<()> {
         let levels = self.levels();
@@ -350,7 +313,7 @@ impl Tables {
 
     fn changes(&self, strategy: Leveled) -> lsm_tree::Result<bool> {
         let before = self.rows.tree.current_version().id();
-        self.apply(strategy, (self.bound)())?;
+        self.apply(strategy, self.editions.bound())?;
         Ok(self.rows.tree.current_version().id() != before)
     }
 
@@ -365,7 +328,8 @@ impl Tables {
     /// Remembers what a compaction that fails leaves behind.
     fn watched(&self, compact: impl FnOnce() -> lsm_tree::Result<()>) -> lsm_tree::Result<()> {
         let first = self.next_id();
-        compact().inspect_err(|_| self.orphans.set(Some(self.orphans.take().unwrap_or(first))))
+        compact().inspect_err(|_| self.orphans.set(Some(self.orphans.take().unwrap_or(first))))?;
+        self.editions.renew()
     }
 
     fn leveled(&self) -> Leveled {

@@ -472,9 +472,8 @@ fn the_thread_answers_in_order() {
     let (views, view) = channel();
     let (acks, ack) = channel();
     for index in 1..=3u64 {
-        overlay.begin_step();
         overlay.put(b"applied".to_vec(), Bytes::copy_from_slice(&index.to_be_bytes()));
-        overlay.end_step(GroupId(9), Index(index));
+        overlay.set_applied(GroupId(9), Index(index));
         handle.submit(Command::Write(overlay.freeze().expect("rows"))).expect("room");
         let views = views.clone();
         let reply = Box::new(move |view: Box<dyn StateView>| views.send(view).expect("asked"));
@@ -603,9 +602,7 @@ fn the_overlay_remembers_a_failed_read() {
 enum Op {
     Put(u8, u8),
     Delete(u8),
-    Begin,
-    End,
-    Undo,
+    Applied,
     Freeze,
     /// What was changed in the space of this key.
     Discard(u8),
@@ -625,9 +622,7 @@ fn op() -> impl Strategy<Value = Op> {
     prop_oneof![
         6 => (0..40u8, any::<u8>()).prop_map(|(key, value)| Op::Put(key, value)),
         3 => (0..40u8).prop_map(Op::Delete),
-        1 => Just(Op::Begin),
-        1 => Just(Op::End),
-        1 => Just(Op::Undo),
+        1 => Just(Op::Applied),
         2 => Just(Op::Freeze),
         1 => (0..40u8).prop_map(Op::Discard),
         2 => Just(Op::Write),
@@ -646,7 +641,7 @@ proptest! {
         let room = Arc::new(OverlayRoom::new(usize::MAX, cache));
         let mut overlay = Overlay::one_of(ONLY, Arc::new(store.clone()), room);
         let mut model = BTreeMap::<Vec<u8>, Vec<u8>>::new();
-        let (mut before_step, mut at_freeze) = (None, model.clone());
+        let mut at_freeze = model.clone();
         let (mut on_the_way, mut unheard) = (std::collections::VecDeque::new(), None);
         for op in ops {
             match op {
@@ -659,31 +654,19 @@ proptest! {
                     overlay.delete(row(key));
                     model.remove(&row(key));
                 }
-                Op::Begin if before_step.is_none() => {
-                    overlay.begin_step();
-                    before_step = Some(model.clone());
-                }
-                Op::Begin => {}
-                Op::End => {
-                    overlay.end_step(GroupId(1), Index(1));
-                    before_step = None;
-                }
-                Op::Undo => {
-                    overlay.undo_step();
-                    model = before_step.take().unwrap_or(model);
-                }
-                Op::Freeze if before_step.is_none() && overlay.can_freeze() => {
+                Op::Applied => overlay.set_applied(GroupId(1), Index(1)),
+                Op::Freeze if overlay.can_freeze() => {
                     on_the_way.extend(overlay.freeze());
                     at_freeze = model.clone();
                 }
-                Op::Discard(key) if before_step.is_none() => {
+                Op::Discard(key) => {
                     let prefix = &row(key)[..9];
                     overlay.discard(prefix, GroupId(1));
                     model.retain(|key, _| !key.starts_with(prefix));
                     let before = at_freeze.clone().into_iter();
                     model.extend(before.filter(|(key, _)| key.starts_with(prefix)));
                 }
-                Op::Freeze | Op::Discard(_) => {}
+                Op::Freeze => {}
                 Op::Write => {
                     if let Some(frozen) = on_the_way.pop_front() {
                         store.write(&[frozen.batch]).expect("writes");
@@ -693,6 +676,8 @@ proptest! {
                 Op::Hear => {
                     if let Some(number) = unheard.take() {
                         overlay.written(number);
+                    } else {
+                        overlay.forget_removed();
                     }
                 }
                 Op::Get(key) => {
@@ -733,6 +718,23 @@ fn rows_that_are_changed_again_and_again_wait_for_a_larger_batch() {
     assert_eq!(puts_until_much(1), Some(2 * rows_of(crate::limits::OVERLAY_BYTES_MAX / 2)));
 }
 
+#[test]
+fn a_removed_row_leaves_the_cache_once_the_store_knows() {
+    let store = Arc::new(ModelStore::default());
+    let mut overlay = Overlay::new(store.clone());
+    [row(1), row(2)].into_iter().for_each(|key| overlay.delete(key));
+    let frozen = overlay.freeze().expect("rows");
+    overlay.put(row(2), Bytes::from_static(b"again"));
+    overlay.written(frozen.number);
+    overlay.forget_removed();
+    assert!(!overlay.has_removed());
+    // Behind its back, to see who answers.
+    let rows = [row(1), row(2)].map(|key| Arc::new(one_row(&key, "stored")));
+    store.write(&rows).expect("writes");
+    let found = [row(1), row(2)].map(|key| overlay.get(&key));
+    assert_eq!(found, [Some("stored".into()), Some("again".into())]);
+}
+
 /// The work-around for fjall's worker dead-lock holds: memtables of 1 MiB, writes as fast as they go.
 #[test]
 fn saturating_writes_do_not_stall() {
@@ -750,7 +752,7 @@ fn saturating_writes_do_not_stall() {
             overlay.put(key, Bytes::from(vec![row as u8; 1000]));
         }
         overlay.put(b"applied".to_vec(), Bytes::copy_from_slice(&row.to_be_bytes()));
-        overlay.end_step(GroupId(1), Index(row));
+        overlay.set_applied(GroupId(1), Index(row));
         let waiting = Instant::now();
         loop {
             if let Some(frozen) = overlay.freeze() {

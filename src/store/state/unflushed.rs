@@ -21,10 +21,10 @@ pub(super) struct Unflushed {
 }
 
 impl Unflushed {
-    /// Of an empty active memtable. Any key may be in a sealed one, until they are [flushed](Self::flushed).
+    /// Of an empty active memtable, and no sealed one.
     pub(super) fn new(memtable_bytes: u64) -> Self {
-        let words = (0..=memtable_bytes / BYTES_PER_WORD).map(|_| AtomicU64::new(!ACTIVE));
-        Self { words: words.collect(), has_sealed: true.into() }
+        let words = (0..=memtable_bytes / BYTES_PER_WORD).map(|_| AtomicU64::new(0));
+        Self { words: words.collect(), has_sealed: false.into() }
     }
 
     pub(super) fn add(&self, hash: u64) {
@@ -44,11 +44,15 @@ impl Unflushed {
         self.has_sealed.store(true, Relaxed);
     }
 
+    /// Whether it has keys of sealed memtables.
+    pub(super) fn has_sealed(&self) -> bool {
+        self.has_sealed.load(Relaxed)
+    }
+
     /// No sealed memtable is left.
     pub(super) fn flushed(&self) {
-        if self.has_sealed.swap(false, Relaxed) {
-            self.change(|word| word & ACTIVE);
-        }
+        self.change(|word| word & ACTIVE);
+        self.has_sealed.store(false, Relaxed);
     }
 
     fn change(&self, changed: impl Fn(u64) -> u64) {
@@ -72,8 +76,6 @@ mod tests {
         let [first, second, third]: [Vec<u64>; 3] =
             std::array::from_fn(|_| (0..1_000).map(|_| chance.next()).collect());
         let found = |hashes: &[u64]| hashes.iter().filter(|hash| filter.may_have(**hash)).count();
-        assert_eq!(found(&first), 1_000, "what a start has replayed is not known");
-        filter.flushed();
         assert_eq!(found(&first), 0);
         for hashes in [&first, &second, &third] {
             filter.sealed();

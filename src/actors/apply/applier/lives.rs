@@ -40,7 +40,7 @@ impl<S: ApplySink> Applier<S> {
         let blank =
             Control { generation: next, installed: None, membership: Membership::default() };
         set_control(group, &blank, &mut self.overlay);
-        self.overlay.end_step(group, Index(0));
+        self.overlay.set_applied(group, Index(0));
         self.after_freeze.push(AfterFreeze::Reset(group, RowGeneration(next), reply));
     }
 
@@ -63,14 +63,13 @@ impl<S: ApplySink> Applier<S> {
             Err(trouble) => return (installing.reply)(Err(trouble)),
         };
         if machine.index() != installing.meta.index {
-            self.overlay.undo_step();
+            self.overlay.take_back(&generation_prefix(group, rows));
             let found = machine.index();
             return (installing.reply)(Err(format!(
                 "its rows are at {found}, it should be at {}",
                 installing.meta.index
             )));
         }
-        self.overlay.end_step(group, installing.meta.index);
         self.send_away(group, Refusal::NotLeader(None));
         let hosted = self.groups.get_mut(&group).expect("just seen");
         // Rows of the old life that are not written yet need never be.
@@ -83,7 +82,7 @@ impl<S: ApplySink> Applier<S> {
         hosted.dirty = true;
         hosted.news = true;
         set_control(group, &hosted.control(), &mut self.overlay);
-        self.overlay.end_step(group, installing.meta.index);
+        self.overlay.set_applied(group, installing.meta.index);
         self.touch(group);
         if group != GroupId::CONFIG && self.sink.interest().changes {
             let notices = Notices { all_changed: true, ..Notices::default() };

@@ -1,6 +1,6 @@
 //! What was applied on its way to the store, and what has to wait until it is there.
 
-use super::{AfterFreeze, Applier, FREEZE_HOT_MILLIS, FREEZE_MILLIS, Installing};
+use super::{AfterFreeze, Applier, FREEZE_BUSY_MILLIS, FREEZE_MILLIS, Installing};
 use crate::actors::apply::ApplySink;
 use crate::actors::apply::command::Reply;
 use crate::actors::apply::live::GroupLife;
@@ -14,7 +14,7 @@ use crate::time::MonoMillis;
 impl<S: ApplySink> Applier<S> {
     /// From one freeze to the next at the latest.
     pub(super) fn freeze_millis(&self) -> u64 {
-        if self.overlay.is_hot() { FREEZE_HOT_MILLIS } else { FREEZE_MILLIS }
+        if self.overlay.is_busy() { FREEZE_BUSY_MILLIS } else { FREEZE_MILLIS }
     }
 
     pub(super) fn freeze_if_due(&mut self, now: MonoMillis) {

@@ -1,0 +1,115 @@
+//! Rows that come by both ways, and those who read them meanwhile.
+
+use super::*;
+use crate::chance::Chance;
+use crate::ids::{GroupId, Index};
+use std::collections::BTreeMap;
+
+const KEYS: u64 = 1_500;
+/// Rows of a batch that goes into a memtable, and of one that becomes a table.
+const FEW: usize = 10;
+const MANY: usize = 600;
+
+type Model = BTreeMap<Vec<u8>, Bytes>;
+
+fn open(dir: &Path) -> FjallStore {
+    let options = FjallOptions { memtable_bytes: 128 << 10, ..FjallOptions::default() };
+    FjallStore::open(dir, &options).expect("opens")
+}
+
+/// Writes and removes so many rows, as apply does.
+fn write(store: &FjallStore, rows: usize, chance: &mut Chance, model: &mut Model) {
+    let mut batch = Batch::new();
+    for number in 0..=rows {
+        let key = if number == 0 { KEYS } else { chance.next() % KEYS }.to_be_bytes().to_vec();
+        if number > 0 && chance.next().is_multiple_of(3) {
+            model.remove(&key);
+            batch.delete(key);
+        } else {
+            let value: Bytes = (0..16).flat_map(|_| chance.next().to_be_bytes()).collect();
+            model.insert(key.clone(), value.clone());
+            batch.put(key, value);
+        }
+    }
+    batch.set_applied(GroupId(1), Index(1));
+    store.write(&[Arc::new(batch)]).expect("writes");
+    store.maintain().expect("healthy");
+}
+
+fn check(view: &dyn StateView, model: &Model) {
+    let mut seen = Model::new();
+    let mut each =
+        |key: &[u8], value: &[u8]| seen.insert(key.into(), value.to_vec().into()).is_none();
+    view.range(&[0], &[1], &mut each).expect("reads");
+    assert!(seen == *model, "{} rows, not the same {}", seen.len(), model.len());
+    for key in (0..=KEYS).map(u64::to_be_bytes) {
+        assert_eq!(view.get(&key).expect("reads").as_ref(), model.get(&key[..]), "{key:?}");
+    }
+}
+
+#[test]
+fn a_large_batch_is_a_table_at_once_and_a_small_one_is_not() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (store, chance, model) = (open(dir.path()), &mut Chance::seeded(1), &mut Model::new());
+    write(&store, FEW, chance, model);
+    assert_eq!((store.stats().disk_bytes, store.stats().memtable_bytes > 0), (0, true));
+    write(&store, MANY, chance, model);
+    assert!(store.rows.tree.active_memtable().is_empty() && store.stats().sealed_memtables == 0);
+    assert_eq!(store.rows.tree.table_count(), 2, "what was in memory lies below it");
+    check(store.view().as_ref(), model);
+}
+
+#[test]
+fn the_newest_row_counts_whichever_way_it_came_and_after_a_start() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (chance, model) = (&mut Chance::seeded(2), &mut Model::new());
+    for _ in 0..12 {
+        let (store, mut views) = (open(dir.path()), Vec::new());
+        for _ in 0..12 {
+            check(store.view().as_ref(), model);
+            views.push((store.view(), model.clone()));
+            match chance.next() % 8 {
+                0 => store.reclaim().expect("starts"),
+                1..4 => write(&store, MANY, chance, model),
+                _ => (0..20).for_each(|_| write(&store, FEW, chance, model)),
+            }
+            for key in (0..=KEYS).map(u64::to_be_bytes) {
+                assert_eq!(store.get(&key).expect("reads").as_ref(), model.get(&key[..]));
+            }
+        }
+        views.iter().for_each(|(view, model)| check(view.as_ref(), model));
+        store.persist().expect("syncs");
+    }
+}
+
+/// A backup keeps one for hours.
+#[test]
+fn a_view_keeps_nothing_that_comes_after_it() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (store, chance, model) = (open(dir.path()), &mut Chance::seeded(3), &mut Model::new());
+    write(&store, MANY, chance, model);
+    let (view, then) = (store.view(), model.clone());
+    let mut memtables = Vec::new();
+    for _ in 0..60 {
+        write(&store, FEW, chance, model);
+        memtables.push(Arc::downgrade(&store.rows.tree.active_memtable()));
+        write(&store, MANY, chance, model);
+    }
+    let kept = memtables.iter().filter(|memtable| memtable.strong_count() > 0).count();
+    assert!(kept < 10, "{kept} of 60 memtables are still in memory");
+    let files = std::fs::read_dir(dir.path().join("keyspaces/1/tables")).expect("lists").count();
+    assert!(files < 3 * limits::LEVEL0_RUNS_MAX, "{files} of 120 tables are still there");
+    check(view.as_ref(), &then);
+}
+
+/// It would never end if they did.
+#[test]
+fn reads_do_not_wait_while_the_list_of_tables_is_changed() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (store, chance, model) = (open(dir.path()), &mut Chance::seeded(4), &mut Model::new());
+    [MANY, FEW].into_iter().for_each(|rows| write(&store, rows, chance, model));
+    let _changing = store.rows.tree.get_version_history_lock();
+    check(store.view().as_ref(), model);
+    let (key, value) = model.first_key_value().expect("there are some");
+    assert_eq!(store.get(key).expect("reads").as_ref(), Some(value));
+}
