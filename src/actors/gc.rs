@@ -131,7 +131,9 @@ impl Gc {
     }
 
     /// What the store may still take to be alive. To ask it for space earlier would be in vain.
-    fn stored(&mut self, living: u64) -> u64 {
+    fn stored(&mut self, living: u64, has_litter: bool) -> u64 {
+        let is_still_there = has_litter && !self.is_low();
+        let living = if is_still_there { living.max(self.living_lately[0]) } else { living };
         self.living_lately.rotate_right(1);
         self.living_lately[0] = living;
         self.living_lately.into_iter().fold(0, u64::max)
@@ -237,11 +239,13 @@ impl GcWorker {
     fn step(&mut self) {
         let shared = self.seed.shared.clone();
         let free = self.free;
+        let stats: Vec<_> = shared.boards().values().map(|board| board.stats()).collect();
+        let living = stats.iter().map(|stats| stats.bytes).sum();
         let seen = Seen {
             now: shared.mono(),
             work: shared.work.load(Relaxed),
             forgotten: self.seed.live.so_far(),
-            living: self.gc.stored(shared.boards().values().map(|board| board.stats().bytes).sum()),
+            living: self.gc.stored(living, stats.iter().any(|stats| stats.has_litter)),
             free,
         };
         for step in self.gc.step(seen) {
@@ -396,7 +400,10 @@ mod tests {
     #[test]
     fn deletes_count_once_the_store_has_them() {
         let mut gc = Gc::default();
-        assert_eq!([5, 9, 1, 1, 1, 1, 1].map(|living| gc.stored(living)), [5, 9, 9, 9, 9, 9, 1]);
+        let stored = [5, 9, 1, 1, 1, 1, 1].map(|living| gc.stored(living, false));
+        assert_eq!(stored, [5, 9, 9, 9, 9, 9, 1]);
+        let swept: Vec<_> = (0..20).map(|look| gc.stored(0, look < 10)).collect();
+        assert_eq!(swept, [&[1; 14][..], &[0; 6]].concat(), "a collection once it is swept");
     }
 
     #[test]

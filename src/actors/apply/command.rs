@@ -147,6 +147,8 @@ pub struct Stats {
     pub sessions: u64,
     /// Scripts and functions.
     pub programs: Programs,
+    /// Nodes of deleted collections are still being removed.
+    pub has_litter: bool,
 }
 
 /// What a data group owns and what moves, as one replica has applied it.

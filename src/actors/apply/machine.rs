@@ -194,6 +194,7 @@ impl Machine {
                     buckets: stats.buckets,
                     sessions: stats.sessions,
                     programs: stats.programs,
+                    has_litter: machine.has_litter(),
                 }
             }
         }

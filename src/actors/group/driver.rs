@@ -45,6 +45,10 @@ const ENTRIES_IN_FLIGHT: usize = 2;
 const FULL_ENTRY_UNITS: usize = 64;
 /// How long the leader waits for a tick entry that expires keys before it proposes another.
 const DUE_RETRY_MILLIS: u64 = 1_000;
+/// Between two entries that remove nodes of deleted collections, milliseconds: each takes the apply thread a few.
+const TIDY_MILLIS: u64 = 40;
+/// What is not gone by then goes without pauses: more may be deleted than goes at that pace.
+const TIDY_PACED_MILLIS: u64 = 120_000;
 /// A group that sleeps looks at least this often whether a key is due, if it has any that expire.
 const ALARM_MILLIS_MAX: u64 = 60_000;
 /// What an entry takes besides its commands, bytes: more than its header.
@@ -77,8 +81,10 @@ pub struct Driver {
     /// The newest entry handed to the apply thread.
     handed_over: Index,
     next_due: Option<UnixMillis>,
-    /// See `Applied::has_litter`.
-    has_litter: bool,
+    /// Since when `Applied::has_litter` holds.
+    littered_at: Option<MonoMillis>,
+    /// When an entry was last proposed for that, or for what is due.
+    tidied_at: MonoMillis,
     /// The entry that will expire what is due, and when it was proposed.
     due_entry: Option<(Index, MonoMillis)>,
     /// How far the group's time is ahead of the voters' clocks, as the apply thread was told.
@@ -187,7 +193,8 @@ impl Driver {
             unsynced: VecDeque::new(),
             handed_over: applied.index,
             next_due: applied.next_due,
-            has_litter: applied.has_litter,
+            littered_at: applied.has_litter.then_some(MonoMillis(0)),
+            tidied_at: MonoMillis(0),
             due_entry: None,
             ahead: 0,
             held: None,
@@ -422,7 +429,7 @@ impl Driver {
     #[must_use]
     pub fn wants_waking(&self, now: Now) -> Option<MonoMillis> {
         let leads = self.lead.role == Role::Leader;
-        if leads && self.has_litter {
+        if leads && self.littered_at.is_some() {
             return Some(MonoMillis(now.mono.0.saturating_add(1)));
         }
         let due = self.next_due.filter(|_| leads)?;
@@ -635,7 +642,8 @@ impl Driver {
     }
 
     fn applied(&mut self, applied: Applied, now: MonoMillis) {
-        (self.next_due, self.has_litter) = (applied.next_due, applied.has_litter);
+        self.next_due = applied.next_due;
+        self.littered_at = applied.has_litter.then(|| self.littered_at.unwrap_or(now));
         self.clock.observe(applied.time, now);
         if self.due_entry.is_some_and(|(index, _)| index <= applied.index) {
             self.due_entry = None;
@@ -733,8 +741,12 @@ impl Driver {
     /// A key whose time has come is expired by an entry, so that it never comes back. What is left of removed
     /// collections goes likewise.
     fn expire_due(&mut self, now: Now) {
-        let (due, has_litter) = (self.next_due, self.has_litter);
-        let wants_entry = |time| has_litter || due.is_some_and(|due| time >= due);
+        let due = self.next_due;
+        let tidies = self.littered_at.is_some_and(|at| {
+            let is_pressing = self.disk_low || now.mono.since(at) >= TIDY_PACED_MILLIS;
+            is_pressing || now.mono.since(self.tidied_at) >= TIDY_MILLIS
+        });
+        let wants_entry = |time| tidies || due.is_some_and(|due| time >= due);
         if self.due_entry.is_some()
             || self.lead.role != Role::Leader
             || self.passing.holds()
@@ -745,7 +757,7 @@ impl Driver {
         let stamped = self.clock.stamp(now.median, now.mono);
         let Some(time) = stamped.filter(|time| wants_entry(*time)) else { return };
         if let Ok((index, _)) = self.raft.propose(self.kind.tick(time)) {
-            self.due_entry = Some((index, now.mono));
+            (self.due_entry, self.tidied_at) = (Some((index, now.mono)), now.mono);
         }
     }
 

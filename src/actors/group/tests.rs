@@ -41,6 +41,8 @@ struct Bench {
     /// The disk by which the friend speaks.
     disk: Incarnation,
     applied: Index,
+    /// After so many more entries nothing is left of deleted collections.
+    litter: u64,
 }
 
 impl Bench {
@@ -75,6 +77,7 @@ impl Bench {
             disk: Incarnation(2),
             reads: Vec::new(),
             applied: Index(0),
+            litter: 0,
         };
         while bench.driver.status().role != Role::Leader {
             assert!(bench.now < 1_000, "nobody leads");
@@ -115,8 +118,9 @@ impl Bench {
                 }
                 if let ApplyItem::Entries(entries) = item {
                     self.applied = entries.last().unwrap().0.index;
+                    self.litter = self.litter.saturating_sub(1);
                     let applied = Applied::through(LIFE, self.applied);
-                    events.push(Event::Applied(applied));
+                    events.push(Event::Applied(Applied { has_litter: self.litter > 0, ..applied }));
                 }
             }
         }
@@ -413,4 +417,23 @@ fn a_read_by_lease_asks_nobody_and_says_until_when_it_is_good() {
         bench.handle(Event::Tick);
     }
     assert_eq!(bench.reads[2..], [None], "a quorum has answered for both");
+}
+
+#[test]
+fn what_is_left_of_collections_goes_at_a_pace_unless_that_takes_too_long() {
+    let entries_in_a_second = |bench: &mut Bench| {
+        let (begun, before) = (bench.now, bench.applied);
+        while bench.now < begun + 1_000 {
+            bench.handle(Event::Tick);
+        }
+        bench.applied.0 - before.0
+    };
+    let mut bench = Bench::new();
+    bench.litter = 1_000;
+    bench.send(1, set(1));
+    let paced = entries_in_a_second(&mut bench);
+    assert!((20..=26).contains(&paced), "{paced} entries");
+    bench.now += 120_000;
+    entries_in_a_second(&mut bench);
+    assert_eq!(bench.litter, 0);
 }
