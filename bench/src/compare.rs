@@ -21,6 +21,7 @@ use crate::load::{self, Load, Rate};
 use crate::outside;
 use crate::process;
 use crate::report::{median, rate, table};
+use crate::requests::Op;
 use crate::system::{Kind, System, Work};
 use crate::workloads::Workload;
 
@@ -167,6 +168,16 @@ fn ratios(samples: &[Sample], workload: &str, other: Kind) -> Ratios {
     Ratios { rate: ratio(|s| s.per_second), cpu: ratio(|s| s.server_cpu_per_1000) }
 }
 
+/// The rate of a system's samples divided by that of its SET with as many connections, if that ran.
+fn share_of_set(samples: &[Sample], workload: &Workload, own: &[&Sample]) -> Option<f64> {
+    let set = Workload::new("set", Op::Set, (workload.connections, workload.pipeline)).name;
+    let share = |own: &&Sample| {
+        let is_it = |s: &&Sample| (&s.workload, s.system, s.round) == (&set, own.system, own.round);
+        Some(own.per_second / samples.iter().find(is_it)?.per_second.max(1e-9))
+    };
+    own.iter().map(share).collect::<Option<_>>().filter(|_| workload.name != set).map(median)
+}
+
 fn baseline(workloads: &[Workload], samples: &[Sample]) -> Baseline {
     let row = |one: &Workload| (one.name.clone(), ratios(samples, &one.name, Kind::Redis));
     Baseline(workloads.iter().map(row).collect())
@@ -251,6 +262,7 @@ fn summary(workloads: &[Workload], samples: &[Sample]) -> String {
         "raw syncs/s",
         "eraft is",
         "its CPU",
+        "of SET",
     ];
     let mut rows = vec![heads.map(str::to_owned).to_vec()];
     for workload in workloads {
@@ -275,6 +287,7 @@ fn summary(workloads: &[Workload], samples: &[Sample]) -> String {
                 format!("{:.0}", of(|s| s.raw_syncs_per_second)),
                 times(ratios.rate),
                 times(ratios.cpu),
+                times(share_of_set(samples, workload, cells)),
             ]);
         }
     }

@@ -1,6 +1,7 @@
 //! `idle`: what a cluster costs that nobody uses: processor time of each node, and log entries that appear by
 //! themselves (the config log must not grow).
 
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
@@ -50,7 +51,9 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
     tokio::time::sleep(Duration::from_secs_f64(options.seconds)).await;
     let after: Vec<f64> = processes.iter().map(|&p| cpu_seconds(p)).collect();
     let logs_after = commits().await?;
-    let waits = |client: &TcpStream| client.try_read(&mut [0]).is_err();
+    let waits = |client: &TcpStream| {
+        client.try_read(&mut [0]).is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
+    };
     ensure!(waiting.iter().all(waits), "a client does not wait any more");
 
     let percent: Vec<f64> =

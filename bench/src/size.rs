@@ -27,7 +27,7 @@ const SHARE_MIN: f64 = 0.5;
 const RANGE_MILLIS_MAX: f64 = 2.0;
 const DEL_MILLIS_MAX: f64 = 5.0;
 const RISE_MILLIS_MAX: f64 = 10.0;
-/// By then no more than a tenth of the tables is left.
+/// By then no more than a tenth of the tables is left, and half of the memory that came with the set.
 const BACK_WITHIN: Duration = Duration::from_secs(300);
 
 /// Options of `size`.
@@ -43,19 +43,28 @@ pub async fn run(place: &Place, &Options { members }: &Options) -> Result<bool> 
     let work = Work::create(place)?;
     let dev = Dev::start_with(&Programs::find(place)?, work.path(), &[]).await?;
     fill(&dev, "small", SMALL).await?;
+    let node = dev.process(1)?;
+    let empty = resident_bytes(node);
     fill(&dev, "large", members).await?;
     let (ranks, adds) = (share(&dev, RANKS, members).await?, share(&dev, ADDS, members).await?);
     dev.wait_until_idle(BACK_WITHIN).await?;
     let range = p99(&drive(&dev, Op::Words(&["ZREVRANGE large 0 9"]), 1, 1).await?);
 
     let others = async || anyhow::Ok(p99(&drive(&dev, Op::Set, 8, SMALL).await?));
-    let (usual, node) = (others().await?, dev.process(1)?);
+    let usual = others().await?;
     let (tables, memory) = (dev.table_bytes(1), resident_bytes(node));
+    ensure!(tables > 0, "node 1 has no tables: the set is too small to be measured");
     let begun = Instant::now();
     ensure!(ask(&dev.system.addresses[0], "DEL large").await? == ":1", "DEL has failed");
     let del = begun.elapsed().as_secs_f64() * 1000.0;
-    let rise = others().await? - usual;
+    // Round after round, for as long as it is being removed.
+    let mut rounds = vec![others().await? - usual];
     while dev.table_bytes(1) > tables / 10 && begun.elapsed() < BACK_WITHIN {
+        rounds.push(others().await? - usual);
+    }
+    let rise = rounds.iter().copied().fold(f64::MIN, f64::max);
+    let is_back = || resident_bytes(node) <= empty.midpoint(memory);
+    while !is_back() && begun.elapsed() < BACK_WITHIN {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
     let (back, left, kept) = (begun.elapsed(), dev.table_bytes(1), resident_bytes(node));
@@ -64,15 +73,19 @@ pub async fn run(place: &Place, &Options { members }: &Options) -> Result<bool> 
             "zadd_share": adds, "zrank_share": ranks, "range_p99_ms": range, "del_ms": del,
             "p99_rise_ms": rise, "back_seconds": back.as_secs(),
             "table_bytes": [tables, left], "resident_bytes": [memory, kept],
+            "p99_rises_ms": rounds, "empty_resident_bytes": empty,
         });
         println!("{figures}");
     } else {
         println!("of the rate at {SMALL} members: ZADD {adds:.2}, ZRANK {ranks:.2}");
         println!("ZREVRANGE 0 9: p99 {range:.1} ms");
-        println!("DEL: {del:.1} ms; the p99 of others rises by {rise:.1} ms");
-        let [tables, left, memory, kept] = [tables, left, memory, kept].map(mib);
         println!(
-            "after {} s: tables {left} of {tables}, memory {kept} of {memory}",
+            "DEL: {del:.1} ms; the p99 of others, {usual:.1} ms, rises by {rise:.1} ms at most"
+        );
+        println!("in each round: {rounds:.1?}");
+        let [tables, left, empty, memory, kept] = [tables, left, empty, memory, kept].map(mib);
+        println!(
+            "after {} s: tables {left} of {tables}, memory {kept} of {memory} ({empty} before the set)",
             back.as_secs()
         );
     }

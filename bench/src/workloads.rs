@@ -48,7 +48,8 @@ impl Workload {
         sets.into_iter().chain(gets).chain(others).collect()
     }
 
-    fn new(name: &str, op: Op, (connections, pipeline): (usize, usize)) -> Workload {
+    /// Named by what is done, and by how many.
+    pub fn new(name: &str, op: Op, (connections, pipeline): (usize, usize)) -> Workload {
         let name = match pipeline {
             1 => format!("{name}-{connections}"),
             _ => format!("{name}-{connections}x{pipeline}"),
