@@ -45,7 +45,7 @@ const ENTRIES_IN_FLIGHT: usize = 2;
 const FULL_ENTRY_UNITS: usize = 64;
 /// How long the leader waits for a tick entry that expires keys before it proposes another.
 const DUE_RETRY_MILLIS: u64 = 1_000;
-/// Between two entries that remove nodes of deleted collections, milliseconds: each takes the apply thread a few.
+/// Between two entries that remove nodes of deleted collections, milliseconds: commands wait behind each.
 const TIDY_MILLIS: u64 = 40;
 /// What is not gone by then goes without pauses: more may be deleted than goes at that pace.
 const TIDY_PACED_MILLIS: u64 = 120_000;

@@ -1,5 +1,5 @@
-//! Tells the rows which keys the next commands name. Most of what a small command costs is waiting for memory, and
-//! for many keys together the processor waits once. Nothing depends on it but speed.
+//! Tells the rows which keys the next commands name, and which nodes are written next. Most of what a small command
+//! costs is waiting for memory, and for many rows together the processor waits once. Nothing depends on it but speed.
 
 use super::state::Machine;
 use crate::ids::Bucket;

@@ -82,7 +82,7 @@ fn open_database(
         .cache_size(options.cache_bytes)
         .max_cached_files(Some(options.open_tables_max))
         .worker_threads(WORKERS)
-        // With more it would rotate a memtable, unknown to those who read.
+        // At this limit it would rotate a memtable, unknown to those who read.
         .max_journaling_size(u64::MAX)
         // The log has these bytes already; compressing them here would only cost time.
         .journal_compression(CompressionType::None)

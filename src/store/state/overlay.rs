@@ -34,7 +34,7 @@ const READ_BYTES_MAX: usize = 128 * 1024;
 const LITTLE_BYTES: usize = 1024 * 1024;
 /// Rows are hot if there was one change of an active row for each so many of them.
 const ROWS_PER_REWRITE: usize = 16;
-/// Removed rows that leave the cache at a time: half a millisecond.
+/// Removed rows that leave the cache at a time: commands wait meanwhile.
 const FORGOTTEN_ROWS_MAX: usize = 2_048;
 
 /// Rows applied and not yet written. See the module.

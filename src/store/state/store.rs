@@ -98,7 +98,7 @@ pub trait StateStore: Send + Sync + 'static {
         each: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), StateError>;
 
-    /// Writes these batches, oldest first, as one. Not synced. May block while flushing and compaction
+    /// Writes these batches, oldest first, as one. Maybe unsynced. May block while flushing and compaction
     /// catch up. A `get` or `range` on another thread in the meantime may see part of it (the overlay
     /// hides that); a crash leaves all of it or nothing.
     ///
