@@ -16,12 +16,14 @@ use super::event::{
     SnapshotUse,
 };
 use super::freshness::{FRESHNESS, Freshness};
+use super::log_span::LogSpan;
 use super::memberships::Memberships;
 use super::neighbours::Neighbours;
 use super::passing::{Next, Passing, could_lead};
 use super::payload::{Payload, PayloadKind, speaks};
 use super::proposals::Proposals;
 use super::reads::Reads;
+use super::tidying::Tidying;
 use crate::actors::liveness::Health;
 use crate::controls::{Control, active};
 use crate::ids::{Era, Generation, GroupId, Incarnation, Index, NodeId, ReadyNumber, Term};
@@ -45,10 +47,6 @@ const ENTRIES_IN_FLIGHT: usize = 2;
 const FULL_ENTRY_UNITS: usize = 64;
 /// How long the leader waits for a tick entry that expires keys before it proposes another.
 const DUE_RETRY_MILLIS: u64 = 1_000;
-/// Between two entries that remove nodes of deleted collections, milliseconds: commands wait behind each.
-const TIDY_MILLIS: u64 = 40;
-/// What is not gone by then goes without pauses: more may be deleted than goes at that pace.
-const TIDY_PACED_MILLIS: u64 = 120_000;
 /// A group that sleeps looks at least this often whether a key is due, if it has any that expire.
 const ALARM_MILLIS_MAX: u64 = 60_000;
 /// What an entry takes besides its commands, bytes: more than its header.
@@ -81,10 +79,7 @@ pub struct Driver {
     /// The newest entry handed to the apply thread.
     handed_over: Index,
     next_due: Option<UnixMillis>,
-    /// Since when `Applied::has_litter` holds.
-    littered_at: Option<MonoMillis>,
-    /// When an entry was last proposed for that, or for what is due.
-    tidied_at: MonoMillis,
+    tidying: Tidying,
     /// The entry that will expire what is due, and when it was proposed.
     due_entry: Option<(Index, MonoMillis)>,
     /// How far the group's time is ahead of the voters' clocks, as the apply thread was told.
@@ -122,50 +117,6 @@ struct Unsynced {
     messages: Vec<Message>,
 }
 
-/// Costs of the entries in the log, coarsely, to decide what may be forgotten.
-#[derive(Debug, Default)]
-struct LogSpan {
-    /// (last index of the piece, bytes of the piece)
-    pieces: VecDeque<(Index, u64)>,
-    bytes: u64,
-}
-
-/// A log piece is closed when it has grown to this many bytes.
-const LOG_PIECE_BYTES: u64 = 1024 * 1024;
-
-impl LogSpan {
-    fn push(&mut self, index: Index, bytes: u64) {
-        self.bytes += bytes;
-        match self.pieces.back_mut() {
-            Some(last) if last.1 < LOG_PIECE_BYTES => {
-                last.0 = last.0.max(index);
-                last.1 += bytes;
-            }
-            _ => self.pieces.push_back((index, bytes)),
-        }
-    }
-
-    fn forget_through(&mut self, index: Index) {
-        while self.pieces.front().is_some_and(|first| first.0 <= index) {
-            self.bytes -= self.pieces.pop_front().expect("just seen").1;
-        }
-    }
-
-    /// The newest index such that the log behind it is still at least `keep` bytes.
-    fn index_before(&self, keep: u64) -> Option<Index> {
-        let mut over = self.bytes.saturating_sub(keep);
-        let mut index = None;
-        for (last, bytes) in &self.pieces {
-            if *bytes > over {
-                break;
-            }
-            over -= bytes;
-            index = Some(*last);
-        }
-        index
-    }
-}
-
 impl Driver {
     /// A driver over a core that was just restored, whose state machine stands at `applied`.
     #[must_use]
@@ -193,8 +144,7 @@ impl Driver {
             unsynced: VecDeque::new(),
             handed_over: applied.index,
             next_due: applied.next_due,
-            littered_at: applied.has_litter.then_some(MonoMillis(0)),
-            tidied_at: MonoMillis(0),
+            tidying: Tidying::new(applied.has_litter),
             due_entry: None,
             ahead: 0,
             held: None,
@@ -429,7 +379,7 @@ impl Driver {
     #[must_use]
     pub fn wants_waking(&self, now: Now) -> Option<MonoMillis> {
         let leads = self.lead.role == Role::Leader;
-        if leads && self.littered_at.is_some() {
+        if leads && self.tidying.has_litter() {
             return Some(MonoMillis(now.mono.0.saturating_add(1)));
         }
         let due = self.next_due.filter(|_| leads)?;
@@ -643,7 +593,7 @@ impl Driver {
 
     fn applied(&mut self, applied: Applied, now: MonoMillis) {
         self.next_due = applied.next_due;
-        self.littered_at = applied.has_litter.then(|| self.littered_at.unwrap_or(now));
+        self.tidying.applied(applied.has_litter);
         self.clock.observe(applied.time, now);
         if self.due_entry.is_some_and(|(index, _)| index <= applied.index) {
             self.due_entry = None;
@@ -742,10 +692,7 @@ impl Driver {
     /// collections goes likewise.
     fn expire_due(&mut self, now: Now) {
         let due = self.next_due;
-        let tidies = self.littered_at.is_some_and(|at| {
-            let is_pressing = self.disk_low || now.mono.since(at) >= TIDY_PACED_MILLIS;
-            is_pressing || now.mono.since(self.tidied_at) >= TIDY_MILLIS
-        });
+        let tidies = self.tidying.is_due(now.mono, self.disk_low);
         let wants_entry = |time| tidies || due.is_some_and(|due| time >= due);
         if self.due_entry.is_some()
             || self.lead.role != Role::Leader
@@ -757,7 +704,8 @@ impl Driver {
         let stamped = self.clock.stamp(now.median, now.mono);
         let Some(time) = stamped.filter(|time| wants_entry(*time)) else { return };
         if let Ok((index, _)) = self.raft.propose(self.kind.tick(time)) {
-            (self.due_entry, self.tidied_at) = (Some((index, now.mono)), now.mono);
+            self.due_entry = Some((index, now.mono));
+            self.tidying.proposed(now.mono);
         }
     }
 

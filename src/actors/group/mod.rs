@@ -9,6 +9,7 @@ pub mod era;
 pub mod event;
 mod freshness;
 pub mod intake;
+mod log_span;
 mod memberships;
 pub mod message;
 mod neighbours;
@@ -23,3 +24,4 @@ pub mod recovery;
 mod snapshots;
 #[cfg(test)]
 mod tests;
+mod tidying;
