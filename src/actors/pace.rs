@@ -4,12 +4,13 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::time::{Duration, Instant};
 
-/// It works for so long at a time.
-const SLICE: Duration = Duration::from_millis(2);
-/// It rests so many times as long as it had to wait for a processor …
-const REST_PER_WAIT: u32 = 14;
+/// It works for so long at a time: a command may wait as long for the processor.
+const SLICE: Duration = Duration::from_millis(1);
+/// It rests so many times as long as it had to wait for a processor, which is short even on a machine that is full:
+/// the scheduler favours a thread that has slept …
+const REST_PER_WAIT: u32 = 40;
 /// … but it has to end some day.
-const REST_MAX: Duration = Duration::from_millis(50);
+const REST_MAX: Duration = Duration::from_millis(40);
 
 /// Of the thread that makes it.
 pub(super) struct Pace {

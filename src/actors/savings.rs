@@ -4,6 +4,7 @@
 use crate::ids::GroupId;
 use crate::net::message::{SavedPiece, SavedPlan};
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
@@ -13,6 +14,8 @@ use tokio::time::timeout;
 const PIECES_AHEAD: usize = 2;
 /// Whoever waits for a piece hears at least so often that it is still to come.
 const LATER: Duration = Duration::from_secs(1);
+/// Between two looks for room, at first and in the end: whoever fetches may be gone for minutes.
+const ROOM_POLL: RangeInclusive<Duration> = Duration::from_millis(2)..=Duration::from_millis(50);
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
@@ -118,6 +121,7 @@ impl Source {
 
     /// Brings a piece on its way once there is room; whether anybody still wants it.
     pub(crate) fn put(&self, mut piece: SavedPiece, patience: Duration) -> bool {
+        let mut pause = *ROOM_POLL.start();
         loop {
             match self.pieces.try_send(piece) {
                 Ok(()) => return true,
@@ -127,7 +131,8 @@ impl Source {
             if lock(&self.asked).elapsed() > patience {
                 return false;
             }
-            std::thread::sleep(Duration::from_millis(2));
+            std::thread::sleep(pause);
+            pause = (2 * pause).min(*ROOM_POLL.end());
         }
     }
 }
