@@ -17,8 +17,8 @@ use crate::system::Work;
 /// Options of `idle`.
 #[derive(Args)]
 pub struct Options {
-    /// Seconds measured
-    #[arg(long, default_value_t = 30.0)]
+    /// Seconds measured; nodes renew what clients wait for once in 60
+    #[arg(long, default_value_t = 60.0)]
     seconds: f64,
     /// Seconds before, for start-up work to end
     #[arg(long, default_value_t = 10.0)]
