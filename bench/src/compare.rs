@@ -66,17 +66,6 @@ pub struct Options {
     tolerance: u16,
 }
 
-impl Options {
-    fn workloads(&self) -> Result<Vec<Workload>> {
-        let mut chosen = Workload::all();
-        let is_named = |name: &str| self.only.iter().any(|only| format!("^{name}").contains(only));
-        chosen.retain(|workload| self.only.is_empty() || is_named(&workload.name));
-        let names: Vec<String> = Workload::all().into_iter().map(|one| one.name).collect();
-        ensure!(!chosen.is_empty(), "no workload has that name; there are {}", names.join(", "));
-        Ok(chosen)
-    }
-}
-
 /// One measurement of one system.
 #[derive(Clone, Serialize)]
 struct Sample {
@@ -100,7 +89,7 @@ struct Sample {
 
 /// Runs the comparison.
 pub async fn run(place: &Place, options: &Options) -> Result<bool> {
-    let chosen = options.workloads()?;
+    let chosen = Workload::named(&options.only)?;
     let before = options.against.as_deref().map(Baseline::read).transpose()?;
     ensure!(
         before.is_none() && options.save.is_none()

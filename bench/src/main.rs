@@ -13,6 +13,7 @@ mod eraft;
 mod failover;
 mod far;
 mod follower;
+mod growth;
 mod idle;
 mod load;
 mod memory;
@@ -24,6 +25,7 @@ mod report;
 mod requests;
 mod session;
 mod size;
+mod stages;
 mod system;
 mod tails;
 mod workloads;
@@ -63,6 +65,10 @@ pub struct Place {
 enum Command {
     /// eraft, etcd and Redis in turn under the same load: rates, latencies, CPU, and the raw sync rate
     Compare(compare::Options),
+    /// CPU for each command, by thread
+    Stages(stages::Options),
+    /// Many keys beside few: rates, memory, and the start of a node
+    Growth(growth::Options),
     /// The slowest writes at a steady rate, compactions included
     Tails(tails::Options),
     /// A huge sorted set beside a small one, and its removal
@@ -119,6 +125,8 @@ fn main() -> std::process::ExitCode {
 async fn run(cli: Cli) -> anyhow::Result<bool> {
     match cli.command {
         Command::Compare(options) => compare::run(&cli.place, &options).await,
+        Command::Stages(options) => stages::run(&cli.place, &options).await,
+        Command::Growth(options) => growth::run(&cli.place, &options).await,
         Command::Tails(options) => tails::run(&cli.place, &options).await,
         Command::Size(options) => size::run(&cli.place, &options).await,
         Command::Backup(options) => dumps::backup::run(&cli.place, &options).await,

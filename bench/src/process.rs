@@ -1,6 +1,6 @@
 //! Child processes that never outlive us, and what `/proc` says about any process.
 
-use std::ffi::OsStr;
+use std::ffi::{OsStr, OsString};
 use std::fs::{self, File};
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -95,6 +95,17 @@ pub fn cpu_seconds(process: u32) -> f64 {
 /// CPU time of several processes together, seconds.
 pub fn cpu_seconds_all(processes: &[u32]) -> f64 {
     processes.iter().map(|&p| cpu_seconds(p)).sum()
+}
+
+/// The threads of a process by their ids: their names, and the processor time of each, which is the first number of
+/// `schedstat` (the kernel's `Documentation/scheduler/sched-stats.rst`).
+pub fn threads(process: u32) -> impl Iterator<Item = (OsString, (String, Duration))> {
+    let tasks = fs::read_dir(format!("/proc/{process}/task")).into_iter().flatten().flatten();
+    tasks.filter_map(|task| {
+        let read = |name| fs::read_to_string(task.path().join(name)).ok();
+        let nanos = read("schedstat")?.split(' ').next()?.parse().ok()?;
+        Some((task.file_name(), (read("comm")?.trim().to_owned(), Duration::from_nanos(nanos))))
+    })
 }
 
 /// Resident memory of a process, bytes; 0 once it is gone.

@@ -1,5 +1,7 @@
 //! The rows of the comparison.
 
+use anyhow::{Result, ensure};
+
 use crate::requests::{GET, Op, SET};
 use crate::system::Kind;
 
@@ -39,13 +41,23 @@ const OF_APPLICATIONS: &[(&str, &[&str])] = &[
 
 impl Workload {
     /// All of them, in the order of the table.
-    pub fn all() -> Vec<Workload> {
+    fn all() -> Vec<Workload> {
         let sets = [(1, 1), (32, 1), (256, 1), (64, 16)].map(|by| Self::new("set", Op::Set, by));
         let gets = [(1, 1), (256, 1), (64, 16)].map(|by| Self::new("get", Op::Get, by));
         let others = OF_APPLICATIONS.iter().flat_map(|(name, requests)| {
             [(256, 1), (64, 16)].map(|by| Self::new(name, Op::Words(requests), by))
         });
         sets.into_iter().chain(gets).chain(others).collect()
+    }
+
+    /// Those whose name contains one of these, in which `^` stands for its start; without any, all.
+    pub fn named(parts: &[String]) -> Result<Vec<Workload>> {
+        let mut chosen = Self::all();
+        let names: Vec<String> = chosen.iter().map(|one| one.name.clone()).collect();
+        let is_named = |name: &str| parts.iter().any(|part| format!("^{name}").contains(part));
+        chosen.retain(|workload| parts.is_empty() || is_named(&workload.name));
+        ensure!(!chosen.is_empty(), "no workload has that name; there are {}", names.join(", "));
+        Ok(chosen)
     }
 
     /// Named by what is done, and by how many.
