@@ -9,8 +9,10 @@
 //! before another memtable is written to, and before anybody hears of a table with new rows.
 
 use super::shadow::Sorted;
+use super::shredder::Shredder;
 use ::fjall::{AbstractTree, Keyspace};
-use lsm_tree::{BoxedIterator, InternalValue, Memtable, SeqNo, SequenceNumberCounter, Tree};
+use lsm_tree::{BoxedIterator, InternalValue, Memtable, SeqNo, SequenceNumberCounter, Table, Tree};
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// See the module's first lines.
@@ -22,6 +24,7 @@ pub(super) struct Editions {
     /// Those that somebody may still read. Tables are deleted with the last one that has them, which is
     /// not to happen on a reader's thread. Locked during a renewal, so that none overtakes another.
     earlier: Mutex<Vec<Arc<Edition>>>,
+    shredder: Arc<Shredder>,
 }
 
 /// The store at one time.
@@ -38,8 +41,13 @@ type Range = dyn Fn(&[u8], &[u8], SeqNo) -> BoxedIterator<'static> + Send + Sync
 
 impl Editions {
     /// Of a tree that has no sealed memtable.
-    pub(super) fn new(rows: Keyspace, visible: SequenceNumberCounter) -> Self {
-        Self { newest: Edition::of(&rows, &[]).into(), rows, visible, earlier: Mutex::default() }
+    pub(super) fn new(
+        rows: Keyspace,
+        visible: SequenceNumberCounter,
+        shredder: Arc<Shredder>,
+    ) -> Self {
+        let newest = Edition::of(&rows, &[]).into();
+        Self { newest, rows, visible, earlier: Mutex::default(), shredder }
     }
 
     pub(super) fn newest(&self) -> Arc<Edition> {
@@ -66,9 +74,20 @@ impl Editions {
     /// Lets go of what nobody reads any more.
     pub(super) fn let_go(&self) {
         let is_unread = |edition: &mut Arc<Edition>| Arc::strong_count(edition) == 1;
-        let unread: Vec<_> = locked(&self.earlier).extract_if(.., is_unread).collect();
+        let mut earlier = locked(&self.earlier);
+        let unread: Vec<_> = earlier.extract_if(.., is_unread).collect();
+        if !unread.is_empty() {
+            let newest = self.newest();
+            let read = earlier.iter().chain([&newest]).flat_map(|edition| edition.tables());
+            let read: BTreeSet<_> = read.map(Table::id).collect();
+            let tables = unread.iter().flat_map(|edition| edition.tables());
+            let gone = tables.filter(|table| !read.contains(&table.id()));
+            gone.for_each(|table| self.shredder.keep(&table.path));
+        }
+        drop(earlier);
         // Outside of the lock.
         drop(unread);
+        self.shredder.look();
     }
 }
 
@@ -92,6 +111,10 @@ impl Edition {
                 Box::new(Tree::create_internal_range(all.clone(), &(from..to), bound, None))
             }),
         })
+    }
+
+    fn tables(&self) -> impl Iterator<Item = &Table> {
+        self.runs.iter().flatten()
     }
 
     /// The rows of `from..to` as they were below `bound`, without the removed.

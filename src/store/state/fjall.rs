@@ -16,11 +16,12 @@ use super::batch::Batch;
 use super::compact::Compactor;
 use super::edition::{Edition, Editions};
 use super::filter::Brake;
-use super::journal::JournalCut;
+use super::journal::{self, JournalCut};
 use super::layers::merged;
 use super::opening::{await_flushes, check_journal, open_behind};
 use super::options::FjallOptions;
 use super::packed::{pack, unpack};
+use super::shredder::Shredder;
 use super::store::{OpenError, StateError, StateStats, StateStore, StateView};
 use super::tables::{self, Tables};
 use super::unflushed::Unflushed;
@@ -54,12 +55,15 @@ const SHORT_BYTES: u64 = 4 * limits::DISK_LOW_BYTES;
 const MEMTABLE_PARTS_IN_NEED: u64 = 8;
 /// Between two looks at whether the disk has room again.
 const DISK_POLL: Duration = Duration::from_millis(100);
+/// The shredder may keep one file for so many open tables: descriptors are shared out by those.
+const OPEN_TABLES_PER_KEPT: usize = 16;
 
 /// The rows of a node on its disk.
 pub struct FjallStore {
     // The thread first: it is joined before the database is closed.
     compactor: Compactor,
     editions: Arc<Editions>,
+    shredder: Arc<Shredder>,
     rows: Keyspace,
     database: Database,
     memtable_bytes_max: u64,
@@ -98,13 +102,17 @@ impl FjallStore {
         let unflushed = Unflushed::new(options.memtable_bytes.min(limits::MEMTABLE_BYTES));
         replayed.iter().for_each(|row| unflushed.add(tables::hash(&row.key.user_key)));
         let visible = database.supervisor.snapshot_tracker.get_ref();
-        let editions = Arc::new(Editions::new(rows.clone(), visible));
+        let io = |source| OpenError::Io { dir: dir.to_path_buf(), source };
+        let shredder = Shredder::start(options.open_tables_max / OPEN_TABLES_PER_KEPT, SHORT_BYTES);
+        let shredder = Arc::new(shredder.map_err(io)?);
+        let editions = Arc::new(Editions::new(rows.clone(), visible, Arc::clone(&shredder)));
         let tables = Tables::new(rows.clone(), Arc::clone(&editions), options);
-        let compactor = Compactor::start(tables, options.reclaim_whole_bytes_max, stop)
-            .map_err(|source| OpenError::Io { dir: dir.to_path_buf(), source })?;
+        let compactor =
+            Compactor::start(tables, options.reclaim_whole_bytes_max, stop).map_err(io)?;
         Ok(Self {
             compactor,
             editions,
+            shredder,
             database,
             rows,
             memtable_bytes_max: options.memtable_bytes,
@@ -265,6 +273,8 @@ impl FjallStore {
             return Ok(false);
         }
         self.memtable_bytes.store(0, Ordering::Relaxed);
+        // After the flush fjall deletes those that it needs no more.
+        journal::files(&self.dir).iter().flatten().for_each(|path| self.shredder.keep(path));
         if self.rows.rotate_memtable().map_err(fatal)? {
             self.editions.renew().map_err(fatal)?;
             self.unflushed.sealed();

@@ -37,6 +37,7 @@ mod queue;
 mod reclaim;
 mod room;
 mod shadow;
+mod shredder;
 mod store;
 mod tables;
 mod thread;

@@ -113,3 +113,39 @@ fn reads_do_not_wait_while_the_list_of_tables_is_changed() {
     let (key, value) = model.first_key_value().expect("there are some");
     assert_eq!(store.get(key).expect("reads").as_ref(), Some(value));
 }
+
+#[test]
+fn a_table_that_is_replaced_stays_whole_for_its_readers_and_is_then_cut_short() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (store, chance) = (open(dir.path()), &mut Chance::seeded(5));
+    let mut write = |words| {
+        let (mut batch, mut model) = (Batch::new(), Model::new());
+        for key in (0..=KEYS).map(|key| key.to_be_bytes().to_vec()) {
+            let value: Bytes = (0..words).flat_map(|_| chance.next().to_be_bytes()).collect();
+            model.insert(key.clone(), value.clone());
+            batch.put(key, value);
+        }
+        batch.set_applied(GroupId(1), Index(1));
+        store.write(&[Arc::new(batch)]).expect("writes");
+        model
+    };
+    let wait_until = |holds: &dyn Fn() -> bool| {
+        let deadline = std::time::Instant::now() + Duration::from_secs(60);
+        while !holds() {
+            assert!(std::time::Instant::now() < deadline, "it does not happen");
+            std::thread::sleep(Duration::from_millis(5));
+            store.maintain().expect("healthy");
+        }
+    };
+    let (model, view) = (write(400), store.view());
+    let path = store.rows.tree.current_version().iter_tables().next().map(|one| one.path.clone());
+    let table = std::fs::File::open(&*path.expect("there is a table")).expect("opens");
+    let length = || table.metadata().expect("it is open").len();
+    let whole = length();
+    write(16);
+    store.reclaim().expect("starts");
+    wait_until(&|| store.stats().disk_bytes < whole);
+    check(view.as_ref(), &model);
+    drop(view);
+    wait_until(&|| length() < whole);
+}
