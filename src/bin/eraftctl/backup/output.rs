@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep_until};
 
 /// The file is synced after so many bytes. Left to the kernel it is written all at once, and the syncs of a node
 /// on the same disk wait for that.
-const UNSYNCED_BYTES_MAX: u64 = 4 * 1024 * 1024;
+const UNSYNCED_BYTES_MAX: u64 = 1024 * 1024;
 
 /// See the module's first lines. Pieces are written on the only thread: they are small, and nothing else is to be done.
 pub(super) struct Output {
