@@ -49,6 +49,7 @@ impl Programs {
             .arg("--json")
             .args(args)
             .stdin(Stdio::null())
+            .kill_on_drop(true)
             .output()
             .await?;
         if !output.status.success() {
