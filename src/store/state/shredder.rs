@@ -27,6 +27,7 @@ pub(super) struct Shredder {
     kept: Mutex<BTreeMap<PathBuf, File>>,
     deleted: SyncSender<(PathBuf, File)>,
     files_max: usize,
+    short_bytes: u64,
 }
 
 impl Shredder {
@@ -39,7 +40,7 @@ impl Shredder {
                 let _ = shred(&file, path.parent().unwrap_or(&path), short_bytes);
             }
         })?;
-        Ok(Self { kept: Mutex::default(), deleted, files_max })
+        Ok(Self { kept: Mutex::default(), deleted, files_max, short_bytes })
     }
 
     /// This file is going to be deleted, and nobody reads it after that.
@@ -47,6 +48,8 @@ impl Shredder {
         let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         if kept.len() < self.files_max
             && !kept.contains_key(path)
+            // Compaction counts on the space as soon as it has let go of a table.
+            && free_bytes(path) >= self.short_bytes
             && let Ok(file) = File::options().write(true).open(path)
         {
             kept.insert(path.to_owned(), file);
@@ -65,8 +68,8 @@ impl Shredder {
 /// Cuts a file short that was in this folder, until one piece is left.
 fn shred(file: &File, folder: &Path, short_bytes: u64) -> io::Result<()> {
     let about = file.metadata()?;
-    // Somebody has given it another name.
-    if about.nlink() > 0 || about.len() <= PIECE_BYTES {
+    // Somebody may have given it another name.
+    if about.nlink() > 0 || about.len() <= PIECE_BYTES || free_bytes(folder) < short_bytes {
         return Ok(());
     }
     // No part of it may come back under its name after a crash.
@@ -116,7 +119,7 @@ mod tests {
     fn files_are_kept_until_they_are_deleted_and_no_more_than_may_be() {
         let dir = tempfile::tempdir().unwrap();
         let (deleted, coming) = sync_channel(9);
-        let shredder = Shredder { kept: Mutex::default(), deleted, files_max: 2 };
+        let shredder = Shredder { kept: Mutex::default(), deleted, files_max: 2, short_bytes: 0 };
         let paths = ["a", "b", "c"].map(|name| dir.path().join(name));
         for path in &paths {
             made(path);
@@ -126,5 +129,9 @@ mod tests {
         shredder.look();
         assert_eq!(Vec::from_iter(coming.try_iter().map(|(path, _)| path)), paths[1..2]);
         assert_eq!(Vec::from_iter(shredder.kept.lock().unwrap().keys()), [&paths[0]]);
+
+        let short = Shredder { kept: Mutex::default(), short_bytes: u64::MAX, ..shredder };
+        short.keep(&paths[0]);
+        assert!(short.kept.lock().unwrap().is_empty(), "none on a disk that is short of room");
     }
 }
