@@ -2,7 +2,7 @@
 
 use super::apply::{OnView, Source};
 use super::metrics;
-use super::pace::Pace;
+use super::pace::{Manner, Pace};
 use super::shared::Shared;
 use super::supervision::guarded;
 use super::viewed::Viewed;
@@ -48,7 +48,7 @@ fn read(
 ) -> Result<Option<StateDigest>, String> {
     let machine = Machine::open(source.group, source.rows, rows);
     let machine = machine.map_err(|error| error.to_string())?.ok_or("there is no state")?;
-    let mut pace = Pace::new();
+    let mut pace = Pace::new(Manner::COMPARING);
     let digest = machine.digest(rows, &mut |_| {
         !pace.rest() || shared.comparisons.get(source.group, name) == Comparison::Reading
     });

@@ -2,7 +2,7 @@
 //! [`Pace`] allows.
 
 use super::apply::{OnView, Source};
-use super::pace::Pace;
+use super::pace::{Manner, Pace};
 use super::savings;
 use super::shared::Shared;
 use super::supervision::guarded;
@@ -45,7 +45,7 @@ fn read(
     let Ok(plan) = reader.plan.recv_timeout(PATIENCE) else { return Ok(None) };
     let machine = Machine::open_to_read(source.group, source.rows, rows);
     let machine = machine.map_err(|error| error.to_string())?.ok_or("there is no state")?;
-    let (mut pace, mut goes_on) = (Pace::new(), false);
+    let (mut pace, mut goes_on) = (Pace::new(Manner::SAVING), false);
     let saved = machine.save(rows, plan.ahead, &plan.known, &mut |bytes, cut| {
         pace.rest();
         // Others wait while a value goes on.
