@@ -1,6 +1,6 @@
 //! `backup`: what writers notice of one, and whether Redis finds in it what it gave.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -13,7 +13,7 @@ use crate::eraft::{Dev, Programs};
 use crate::load::{self, Load, Outcome, Rate};
 use crate::report::{median, mib, rate};
 use crate::requests::{Op, Values};
-use crate::session::{Protocol, Session, ask};
+use crate::session::{Protocol, Session};
 use crate::system::Work;
 
 const PAUSE_MILLIS_MAX: f64 = 50.0;
@@ -33,9 +33,6 @@ pub struct Options {
     /// Keys in the cluster
     #[arg(long, default_value_t = 10_000_000)]
     keys: u64,
-    /// Use the keys that a run with --keep and as many --keys has left in this folder: making them takes longest
-    #[arg(long, value_name = "FOLDER")]
-    again: Option<PathBuf>,
 }
 
 /// Rounds of the writers.
@@ -49,21 +46,13 @@ struct Rounds {
 }
 
 /// Runs the measurement.
-pub async fn run(place: &Place, &Options { keys, ref again }: &Options) -> Result<bool> {
+pub async fn run(place: &Place, &Options { keys }: &Options) -> Result<bool> {
     let (programs, work) = (Programs::find(place)?, Work::create(place)?);
-    let home = again.as_deref().unwrap_or(work.path());
-    let source = match again {
-        Some(_) => Redis::start(home).await?,
-        None => Redis::filled(home, keys).await?,
-    };
-    let given = source.digest(keys).await?;
-    drop(source);
-    let dev = Dev::start(&programs, home, false).await?;
-    if again.is_none() {
-        eprintln!("importing them");
-        dev.ctl(&["--timeout", "60", "import", &home.join("dump.rdb").to_string_lossy()]).await?;
-    }
-    ask(&dev.system.addresses[0], "MSET a 0 b 0").await?;
+    let given = Redis::filled(work.path(), keys).await?.digest(keys).await?;
+    let dev = Dev::start(&programs, work.path(), false).await?;
+    eprintln!("importing them");
+    dev.ctl(&["--timeout", "60", "import", &work.path().join("dump.rdb").to_string_lossy()])
+        .await?;
     dev.wait_until_idle(Duration::from_secs(900)).await?;
     eprintln!("writing, before, during and after a backup");
     let (folder, load) = (work.path().join("backup"), writers(Op::Set, Rate::Highest));
