@@ -8,7 +8,7 @@ use crate::actors::router::gather::Sink;
 use crate::actors::router::ticket::{Settled, Ticket, ticket};
 use crate::kv::{Command, Reply};
 use crate::net::message::{Await, Outcome, UnitId, Work};
-use crate::time::{MonoMillis, UnixMillis};
+use crate::time::UnixMillis;
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -19,12 +19,6 @@ const LOOK: Duration = Duration::from_secs(1);
 /// They are sent anew after this long, milliseconds: should they be forgotten where they rest, or their node
 /// not hear that a client is gone.
 const REST_MILLIS: u64 = 60_000;
-/// Those that came within so many milliseconds are sent anew together: alone, each costs its group a round.
-const TOGETHER_MILLIS: u64 = 250;
-
-fn longest_rest(now: MonoMillis) -> u64 {
-    REST_MILLIS - now.0 % TOGETHER_MILLIS
-}
 
 /// Resolves when a client should try its command: there may be something, or the time is up. Dropped, the
 /// client does not wait any more.
@@ -40,13 +34,13 @@ impl Router {
     /// client has waited.
     pub fn wait_for(&self, command: Command, since: UnixMillis, millis: u64, mode: Mode) -> Rest {
         let target = command.bucket().map_or(Target::Bucket(crate::ids::Bucket(0)), Target::Bucket);
+        let work = Work::Await(Await { command, since, millis: millis.min(REST_MILLIS) });
         let (ticket, mut promises) = ticket(1);
         let promise = promises.pop().expect("one for one");
         let id = {
             let mut inner = self.0.borrow_mut();
             inner.refresh();
             let now = inner.shared.mono();
-            let work = Work::Await(Await { command, since, millis: millis.min(longest_rest(now)) });
             inner.admit(target, work, mode, Sink::Asker(promise), now)
         };
         self.schedule_flush();
@@ -141,16 +135,5 @@ impl Inner {
                 flight.place = Place::Waiting(now);
             }
         }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn rests_that_begin_at_about_the_same_time_end_together() {
-        let ends = [1_000, 1_007, 1_249, 1_250].map(|at| at + longest_rest(MonoMillis(at)));
-        assert_eq!(ends, [61_000, 61_000, 61_000, 61_250]);
     }
 }
