@@ -5,7 +5,8 @@
 //! deleted file stay for as long as it is open (`unlink(2)`). So we open it before fjall deletes it, and cut it short
 //! afterwards, as RocksDB's `DeleteScheduler` does.
 //!
-//! Nothing is promised here. Whatever goes wrong, the file is closed, and the rest of it goes at once.
+//! Must hold: only a file that has no name any more is cut. Whatever goes wrong, the file is closed, and the rest of it
+//! goes at once.
 
 use crate::store::home::free_bytes;
 use std::collections::BTreeMap;
