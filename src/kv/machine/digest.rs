@@ -23,18 +23,28 @@ fn sum_of(prefix: &[u8], key: &[u8], value: &[u8]) -> u64 {
 }
 
 impl Machine {
-    /// The digest of one bucket; 0 if it has no rows.
-    pub(super) fn digest_of(&self, rows: &impl Rows, bucket: Bucket, epoch: Epoch) -> u64 {
+    /// The digest of one bucket, 0 if it has no rows. It may hold millions, so `goes_on` is asked
+    /// after each; `None` if it says no.
+    pub(super) fn digest_of(
+        &self,
+        rows: &impl Rows,
+        (bucket, epoch): (Bucket, Epoch),
+        goes_on: &mut dyn FnMut() -> bool,
+    ) -> Option<u64> {
         let Layout { group, generation } = self.layout;
         let prefix = generation_prefix(group, generation);
-        let mut sum = 0_u64;
+        let (mut sum, mut is_wanted) = (0_u64, true);
         for start in [bucket_prefix, parts_prefix].map(|of| of(group, generation, bucket, epoch)) {
             rows.range(&start, &prefix_end(&start), &mut |key, value| {
                 sum = sum.wrapping_add(sum_of(&prefix, key, value));
-                true
+                is_wanted = goes_on();
+                is_wanted
             });
+            if !is_wanted {
+                return None;
+            }
         }
-        sum
+        Some(sum)
     }
 
     /// Goes through all rows, which have to be as [`Machine::flush_meta`] leaves them. Those that are forgotten do not

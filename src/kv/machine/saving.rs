@@ -62,11 +62,9 @@ impl Machine {
             if !state.ownership.is_served() || state.keys == 0 {
                 continue;
             }
-            let digest = self.digest_of(rows, bucket, state.epoch);
+            let digest = self.digest_of(rows, (bucket, state.epoch), &mut || out.goes_on());
+            let Some(digest) = digest else { return Ok(None) };
             saved.digests.insert(bucket, digest);
-            if !out.goes_on() {
-                return Ok(None);
-            }
             if known.get(&bucket) == Some(&digest) {
                 continue;
             }
