@@ -53,7 +53,10 @@ impl Guesses {
     fn get(&self, group: GroupId, info: &GroupInfo) -> Guess {
         let guesses = self.0.read().unwrap_or_else(PoisonError::into_inner);
         let first = Guess { node: info.preferred_leader, listed: info.preferred_leader, names: 0 };
-        guesses.get(&group).copied().unwrap_or(first)
+        // Whom the table gave and lists no more is no guess: it may be this node, without a replica.
+        let holds =
+            |guess: &&Guess| guess.node != guess.listed || info.replicas.contains(&guess.node);
+        guesses.get(&group).filter(holds).copied().unwrap_or(first)
     }
 }
 
@@ -96,6 +99,16 @@ mod tests {
         assert_eq!(guesses.leader(group, &info), NodeId(7), "a member that the table lacks");
         guesses.wrong(group, &info, NodeId(7), Some(NodeId(7)));
         assert_eq!(guesses.leader(group, &info), NodeId(4), "its own name is none");
+    }
+
+    #[test]
+    fn a_guess_from_the_table_ends_when_its_replica_has_left_the_table() {
+        let (group, guesses) = (GroupId(1), Guesses::default());
+        let before = info(vec![NodeId(2), NodeId(3), NodeId(5)], NodeId(2));
+        guesses.wrong(group, &before, NodeId(2), None);
+        assert_eq!(guesses.leader(group, &before), NodeId(3));
+        let drained = info(vec![NodeId(2), NodeId(4), NodeId(5)], NodeId(5));
+        assert_eq!(guesses.leader(group, &drained), NodeId(5));
     }
 
     #[test]

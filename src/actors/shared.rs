@@ -244,6 +244,16 @@ impl Shared {
         }
     }
 
+    /// Who was asked does not lead the group, or cannot be asked; perhaps it has named another. That
+    /// this node leads is known only by its replica.
+    pub(crate) fn asked_in_vain(&self, group: GroupId, asked: NodeId, named: Option<NodeId>) {
+        let Some(routing) = self.routing() else { return };
+        if let Some(info) = routing.table().groups.get(&group) {
+            let named = named.filter(|named| *named != self.node);
+            self.finding.guesses.wrong(group, info, asked, named);
+        }
+    }
+
     /// A replica was started.
     pub fn add_replica(&self, group: GroupId, replica: Replica) {
         self.groups.write().expect("no panic while held").insert(group, replica);

@@ -50,6 +50,8 @@ pub use owners::{Actual, Bounds, BucketRange, FIRST_EPOCH, Owner, Owners, Owners
 pub use past::{Disorder, Past};
 pub use pending::Pending;
 pub use placement::{LeaderPlan, Transfer, desired_leader};
+#[cfg(test)]
+pub(crate) use plan::tests::plan as local_plan;
 pub use plan::{Founder, InitPlan, PlanError, TOGETHER};
 pub use refusal::{ConfigRefusal, NothingOf};
 pub use routing::Routing;

@@ -230,7 +230,7 @@ pub(super) mod tests {
     }
 
     /// A plan with nodes 1..=n, each group on all of them.
-    pub(in super::super) fn plan(nodes: u32, data_groups: u32) -> InitPlan {
+    pub(crate) fn plan(nodes: u32, data_groups: u32) -> InitPlan {
         InitPlan {
             cluster: ClusterId([0xc1; 16]),
             hash_key: [7; 16],

@@ -28,6 +28,7 @@ impl NodeInbound {
             if to == shared.node {
                 here.push(unit);
             } else if !shared.peers.is_connected(to) {
+                shared.asked_in_vain(group, to, None);
                 refused.push(refusal(unit.id, Refusal::NotLeader(None)));
             } else if let Some(id) =
                 shared.finding.detours.pass(Detour { from, unit: unit.id, group, to, at })
@@ -58,14 +59,18 @@ impl NodeInbound {
     /// Brings answers to who asked for them by way of this node.
     pub(super) fn bring_back(&self, answers: Vec<Answer>) {
         let shared = &self.shared;
-        let routing = shared.routing();
         let mut by_asker = Vec::with_capacity(answers.len());
         for Answer { unit, outcome } in answers {
             // Nobody waits for it any more.
             let Some(detour) = shared.finding.detours.answered(unit) else { continue };
-            let info = routing.as_ref().and_then(|r| r.table().groups.get(&detour.group));
-            if let (Outcome::NotDone(Refusal::NotLeader(named)), Some(info)) = (&outcome, info) {
-                shared.finding.guesses.wrong(detour.group, info, detour.to, *named);
+            match outcome {
+                Outcome::NotDone(Refusal::NotLeader(named)) => {
+                    shared.asked_in_vain(detour.group, detour.to, named);
+                }
+                Outcome::NotDone(Refusal::NoReplica | Refusal::Stopping) => {
+                    shared.asked_in_vain(detour.group, detour.to, None);
+                }
+                _ => {}
             }
             by_asker.push((ReplyTo::Node(detour.from), Answer { unit: detour.unit, outcome }));
         }

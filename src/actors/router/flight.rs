@@ -513,12 +513,8 @@ impl Inner {
             Place::Sent(Destination::Here(_), _) => self.shared.node,
             Place::Waiting(_) | Place::Sent(Destination::Through(_), _) => return,
         };
-        let named = named.filter(|named| *named != self.shared.node);
-        let (Some(group), Some(routing)) = (self.group(flight.target), &self.routing) else {
-            return;
-        };
-        if let Some(info) = routing.table().groups.get(&group) {
-            self.shared.finding.guesses.wrong(group, info, asked, named);
+        if let Some(group) = self.group(flight.target) {
+            self.shared.asked_in_vain(group, asked, named);
         }
     }
 
@@ -647,6 +643,9 @@ impl Inner {
                             Undelivered::NoReplica => Refusal::NoReplica,
                             Undelivered::Full => Refusal::Busy,
                         });
+                    if let (Err(Refusal::NoReplica), Some(id)) = (&sent, ids.first()) {
+                        self.asked_in_vain(*id, None);
+                    }
                     self.rest(&ids);
                     self.sent(ids, sent, now);
                 }

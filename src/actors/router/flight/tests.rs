@@ -4,6 +4,7 @@ use super::*;
 use crate::actors::group::event::Lead;
 use crate::kv::{Command, ReplyError};
 use crate::net::message::Ask;
+use crate::shard::{Table, local_plan};
 use bytes::Bytes;
 
 fn router() -> Router {
@@ -173,5 +174,20 @@ fn on_the_cluster_port_a_unit_waits_for_a_leader_and_is_told_where_it_is() {
         let now = router.shared().mono();
         router.0.borrow_mut().send(unit, MonoMillis(now.0 + LEADERLESS_MILLIS));
         assert_eq!(ticket.await[0].outcome, not_done(None), "it may take for ever");
+    });
+}
+
+#[test]
+fn a_node_without_a_replica_does_not_take_itself_for_the_leader_for_ever() {
+    actix_rt::System::new().block_on(async {
+        let (router, own, table) = (router(), NodeId(1), Table::found(&local_plan(3, 2)).unwrap());
+        let preferring = table.groups.iter().find(|(_, info)| info.preferred_leader == own);
+        let group = *preferring.expect("leads are spread").0;
+        router.shared().set_routing(Arc::new(Routing::new(Arc::new(table))));
+        assert_eq!(router.leader(group), Some(own), "a guess");
+        let work = Work::Keys(vec![append(&Bytes::from_static(b"v"))]);
+        let _ticket = router.submit(vec![(Target::Group(group), work)], Mode::Cluster);
+        router.0.borrow_mut().flush();
+        assert_eq!(router.leader(group), Some(NodeId(2)));
     });
 }
