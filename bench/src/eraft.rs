@@ -9,6 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 use serde::Deserialize;
 
 use crate::Place;
+use crate::load::{self, Load, Outcome};
 use crate::port;
 use crate::process::{self, Server};
 use crate::session::{Protocol, ask};
@@ -232,6 +233,14 @@ impl Dev {
                 limit.as_secs()
             );
         }
+    }
+
+    /// Drives all its nodes; an error of any request is one of the measurement.
+    pub async fn drive(&self, load: &Load) -> Result<Outcome> {
+        let System { protocol, addresses, .. } = &self.system;
+        let (outcome, ..) = load::drive(*protocol, addresses, load, || ()).await?;
+        ensure!(outcome.errors == 0, "{:?}: {}", load.op, outcome.trouble.unwrap_or_default());
+        Ok(outcome)
     }
 
     /// Asks the cluster.

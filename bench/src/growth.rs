@@ -2,22 +2,21 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use clap::Args;
 
 use crate::Place;
 use crate::eraft::{Dev, NODES, Programs};
-use crate::load::{self, Load, Rate};
-use crate::process::{Server, resident_bytes};
+use crate::load::{self, Load, VALUE_BYTES};
+use crate::process::{self, Server};
 use crate::report::{median, mib};
 use crate::requests::Op;
-use crate::system::Work;
+use crate::system::{System, Work};
 
 const FEW: u64 = 100_000;
-const VALUE_BYTES: usize = 128;
 const ROUNDS: usize = 3;
-/// Hashes are made by the load, among the strings.
-const OPS: [Op; 3] = [Op::Get, Op::Set, Op::Words(&["HSET hash:# field $"])];
+/// Each key is a hash of one field.
+const HSET: Op = Op::Words(&["HSET hash:# field $"]);
 /// For compaction to end.
 const LIMIT: Duration = Duration::from_secs(900);
 
@@ -34,26 +33,21 @@ pub struct Options {
     keys: u64,
 }
 
+/// What was found with one type of keys.
+struct Found<const OPS: usize> {
+    /// Of the rate at few keys.
+    shares: [f64; OPS],
+    resident_bytes: u64,
+    start_seconds: f64,
+}
+
 /// Runs the measurement.
 pub async fn run(place: &Place, &Options { keys }: &Options) -> Result<bool> {
-    let (programs, works) = (Programs::find(place)?, [Work::create(place)?, Work::create(place)?]);
-    let large = filled(&programs, &works[0], keys).await?;
-    let small = filled(&programs, &works[1], FEW).await?;
-    let (mut shares, mut memory) = ([0.0; OPS.len()], 0);
-    for (op, share) in OPS.into_iter().zip(&mut shares) {
-        let mut rounds = Vec::new();
-        for _ in 0..ROUNDS {
-            large.wait_until_idle(LIMIT).await?;
-            let of_few = rate(&small, op, FEW).await?;
-            rounds.push(rate(&large, op, keys).await? / of_few);
-            memory =
-                large.system.processes.iter().map(|p| resident_bytes(*p)).fold(memory, u64::max);
-        }
-        *share = median(rounds);
-    }
-    drop(small);
-    let start = start_seconds(&large, &works[0]).await?;
-    let [get, set, hset] = shares;
+    let strings = measure(place, keys, Op::Set, [Op::Get, Op::Set]).await?;
+    let hashes = measure(place, keys, HSET, [HSET]).await?;
+    let ([get, set], [hset]) = (strings.shares, hashes.shares);
+    let memory = strings.resident_bytes.max(hashes.resident_bytes);
+    let start = strings.start_seconds.max(hashes.start_seconds);
     if place.json {
         let figures = serde_json::json!({
             "get_share": get, "set_share": set, "hset_share": hset,
@@ -64,34 +58,45 @@ pub async fn run(place: &Place, &Options { keys }: &Options) -> Result<bool> {
         println!("of the rate at {FEW} keys: GET {get:.2}, SET {set:.2}, HSET {hset:.2}");
         println!("a node takes {} at most, and starts in {start:.1} s", mib(memory));
     }
-    Ok(shares.iter().all(|share| *share >= SHARE_MIN)
+    Ok(get.min(set).min(hset) >= SHARE_MIN
         && memory <= MEMORY_BYTES_MAX
         && start <= START_SECONDS_MAX)
 }
 
-async fn filled(programs: &Programs, work: &Work, keys: u64) -> Result<Dev> {
-    eprintln!("writing {keys} keys");
-    let dev = Dev::start_with(programs, work.path(), &[]).await?;
-    load::fill(dev.system.protocol, &dev.system.addresses, 0..keys, VALUE_BYTES, 100).await?;
-    Ok(dev)
+/// Fills a large cluster and a small one by one command, and drives both by the others.
+async fn measure<const OPS: usize>(
+    place: &Place,
+    keys: u64,
+    fill: Op,
+    ops: [Op; OPS],
+) -> Result<Found<OPS>> {
+    let (programs, works) = (Programs::find(place)?, [Work::create(place)?, Work::create(place)?]);
+    let large = filled(&programs, &works[0], fill, keys).await?;
+    let small = filled(&programs, &works[1], fill, FEW).await?;
+    let (mut shares, mut resident_bytes) = ([0.0; OPS], 0);
+    for (op, share) in ops.into_iter().zip(&mut shares) {
+        let load = |keys| Load { warm_up: Duration::from_secs(2), ..Load::highest(op, 256, keys) };
+        let mut rounds = Vec::new();
+        for _ in 0..ROUNDS {
+            large.wait_until_idle(LIMIT).await?;
+            let of_few = small.drive(&load(FEW)).await?.rate();
+            rounds.push(large.drive(&load(keys)).await?.rate() / of_few);
+            let nodes = large.system.processes.iter().copied();
+            resident_bytes = nodes.map(process::resident_bytes).fold(resident_bytes, u64::max);
+        }
+        eprintln!("{op:?}: {rounds:.2?}");
+        *share = median(rounds);
+    }
+    drop(small);
+    Ok(Found { shares, resident_bytes, start_seconds: start_seconds(&large, &works[0]).await? })
 }
 
-async fn rate(dev: &Dev, op: Op, keys: u64) -> Result<f64> {
-    let load = Load {
-        op,
-        connections: 256,
-        pipeline: 1,
-        keys,
-        value_bytes: VALUE_BYTES,
-        warm_up: Duration::from_secs(2),
-        time: Duration::from_secs(5),
-        threads: 1,
-        rate: Rate::Highest,
-    };
-    let (outcome, ..) =
-        load::drive(dev.system.protocol, &dev.system.addresses, &load, || ()).await?;
-    ensure!(outcome.errors == 0, "{op:?}: {}", outcome.trouble.unwrap_or_default());
-    Ok(outcome.rate())
+async fn filled(programs: &Programs, work: &Work, fill: Op, keys: u64) -> Result<Dev> {
+    eprintln!("writing {keys} keys");
+    let dev = Dev::start_with(programs, work.path(), &[]).await?;
+    let System { protocol, addresses, .. } = &dev.system;
+    load::fill_by(fill, *protocol, addresses, 0..keys, VALUE_BYTES, 100).await?;
+    Ok(dev)
 }
 
 /// From the start of a follower that was killed until it has applied all that there is.

@@ -13,6 +13,8 @@ use tokio::task::LocalSet;
 use crate::requests::{Op, Values};
 use crate::session::{Protocol, Session};
 
+/// Of a value, where a measurement has no reason for another size.
+pub const VALUE_BYTES: usize = 128;
 /// How long after the end a request may still be outstanding before it counts as an error.
 const GRACE: Duration = Duration::from_secs(5);
 /// Pause before a broken connection is made anew.
@@ -53,6 +55,21 @@ pub enum Rate {
 }
 
 impl Load {
+    /// Five seconds of single requests, as fast as they are answered.
+    pub fn highest(op: Op, connections: usize, keys: u64) -> Load {
+        Load {
+            op,
+            connections,
+            pipeline: 1,
+            keys,
+            value_bytes: VALUE_BYTES,
+            warm_up: Duration::ZERO,
+            time: Duration::from_secs(5),
+            threads: 1,
+            rate: Rate::Highest,
+        }
+    }
+
     /// How often each connection sends its next pipeline, if the rate is limited.
     fn pace(&self) -> Option<Duration> {
         let (Rate::AtMost(rate) | Rate::Steady(rate)) = self.rate else { return None };
@@ -282,6 +299,18 @@ pub async fn fill(
     value_bytes: usize,
     batch: usize,
 ) -> Result<()> {
+    fill_by(Op::Set, protocol, addresses, keys, value_bytes, batch).await
+}
+
+/// The same by any command that takes one number.
+pub async fn fill_by(
+    op: Op,
+    protocol: Protocol,
+    addresses: &[String],
+    keys: std::ops::Range<u64>,
+    value_bytes: usize,
+    batch: usize,
+) -> Result<()> {
     const CONNECTIONS: u64 = 16;
     let values = Arc::new(Values::new(value_bytes));
     let next = Arc::new(std::sync::atomic::AtomicU64::new(keys.start));
@@ -297,7 +326,7 @@ pub async fn fill(
                     return anyhow::Ok(());
                 }
                 let numbers: Vec<u64> = (from..end.min(from + batch as u64)).collect();
-                let errors = session.call(Op::Set, &numbers, &values).await?;
+                let errors = session.call(op, &numbers, &values).await?;
                 anyhow::ensure!(
                     errors == 0,
                     "{address}: {errors} of {} writes failed",

@@ -8,11 +8,11 @@ use clap::Args;
 
 use crate::Place;
 use crate::eraft::{Dev, Programs};
-use crate::load::{self, Load, Outcome, Rate};
+use crate::load::{Load, Outcome};
 use crate::process::resident_bytes;
 use crate::report::{median, mib};
 use crate::requests::Op;
-use crate::session::{Protocol, ask};
+use crate::session::ask;
 use crate::system::Work;
 
 const SMALL: u64 = 10_000;
@@ -48,9 +48,9 @@ pub async fn run(place: &Place, &Options { members }: &Options) -> Result<bool> 
     fill(&dev, "large", members).await?;
     let (ranks, adds) = (share(&dev, RANKS, members).await?, share(&dev, ADDS, members).await?);
     dev.wait_until_idle(BACK_WITHIN).await?;
-    let range = p99(&drive(&dev, Op::Words(&["ZREVRANGE large 0 9"]), 1, 1).await?);
+    let range = p99(&dev.drive(&Load::highest(Op::Words(&["ZREVRANGE large 0 9"]), 1, 1)).await?);
 
-    let others = async || anyhow::Ok(p99(&drive(&dev, Op::Set, 8, SMALL).await?));
+    let others = async || anyhow::Ok(p99(&dev.drive(&Load::highest(Op::Set, 8, SMALL)).await?));
     let usual = others().await?;
     let (tables, memory) = (dev.table_bytes(1), resident_bytes(node));
     ensure!(tables > 0, "node 1 has no tables: the set is too small to be measured");
@@ -114,27 +114,10 @@ async fn share(dev: &Dev, [small, large]: [Op; 2], members: u64) -> Result<f64> 
     let mut shares = Vec::new();
     for _ in 0..ROUNDS {
         dev.wait_until_idle(BACK_WITHIN).await?;
-        let of_small = drive(dev, small, 256, SMALL).await?.rate();
-        shares.push(drive(dev, large, 256, members).await?.rate() / of_small);
+        let of_small = dev.drive(&Load::highest(small, 256, SMALL)).await?.rate();
+        shares.push(dev.drive(&Load::highest(large, 256, members)).await?.rate() / of_small);
     }
     Ok(median(shares))
-}
-
-async fn drive(dev: &Dev, op: Op, connections: usize, keys: u64) -> Result<Outcome> {
-    let load = Load {
-        op,
-        connections,
-        pipeline: 1,
-        keys,
-        value_bytes: 128,
-        warm_up: Duration::ZERO,
-        time: Duration::from_secs(5),
-        threads: 1,
-        rate: Rate::Highest,
-    };
-    let (outcome, ..) = load::drive(Protocol::Resp, &dev.system.addresses, &load, || ()).await?;
-    ensure!(outcome.errors == 0, "{op:?}: {}", outcome.trouble.unwrap_or_default());
-    Ok(outcome)
 }
 
 /// Milliseconds.

@@ -9,7 +9,7 @@ use clap::Args;
 
 use crate::Place;
 use crate::eraft::{Dev, Programs};
-use crate::load::{self, Load, Rate};
+use crate::load::{self, Load, VALUE_BYTES};
 use crate::process::threads;
 use crate::report::table;
 use crate::system::Work;
@@ -37,22 +37,12 @@ struct Stage {
 pub async fn run(place: &Place, options: &Options) -> Result<bool> {
     let (chosen, work) = (Workload::named(&options.only)?, Work::create(place)?);
     let system = Dev::start_with(&Programs::find(place)?, work.path(), &[]).await?.system;
-    let (keys, value_bytes, mut found) = (100_000, 128, Vec::new());
-    load::fill(system.protocol, &system.addresses, 0..keys, value_bytes, 100).await?;
+    let (keys, mut found) = (100_000, Vec::new());
+    load::fill(system.protocol, &system.addresses, 0..keys, VALUE_BYTES, 100).await?;
     for Workload { name, op, connections, pipeline } in chosen {
         eprintln!("{name}");
         let (warm_up, time) = (Duration::from_secs(1), Duration::from_secs(options.seconds));
-        let load = Load {
-            op,
-            connections,
-            pipeline,
-            keys,
-            value_bytes,
-            warm_up,
-            time,
-            threads: 1,
-            rate: Rate::Highest,
-        };
+        let load = Load { pipeline, warm_up, time, ..Load::highest(op, connections, keys) };
         let processes = system.processes.clone();
         let read = move || processes.iter().flat_map(|p| threads(*p)).collect::<BTreeMap<_, _>>();
         let (outcome, before, after) =

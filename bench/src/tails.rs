@@ -33,15 +33,9 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
     let mut system = Dev::start_with(&Programs::find(place)?, work.path(), &[]).await?.system;
     system.wait_until_serving().await?;
     let mut load = Load {
-        op: Op::Set,
-        connections: 256,
-        pipeline: 1,
-        keys: 100_000,
-        value_bytes: 128,
         warm_up: Duration::from_secs(3),
         time: Duration::from_secs(10),
-        threads: 1,
-        rate: Rate::Highest,
+        ..Load::highest(Op::Set, 256, 100_000)
     };
     let highest = load::drive(system.protocol, &system.addresses, &load, || ()).await?.0.rate();
     let steady = highest.max(1.0) * f64::from(options.percent) / 100.0;

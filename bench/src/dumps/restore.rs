@@ -5,11 +5,10 @@ use std::time::Instant;
 use anyhow::Result;
 use clap::Args;
 
-use super::VALUE_BYTES;
 use super::redis::Redis;
 use crate::Place;
 use crate::eraft::{Dev, Programs};
-use crate::load;
+use crate::load::{self, VALUE_BYTES};
 use crate::report::{median, rate};
 use crate::session::Protocol;
 use crate::system::Work;
