@@ -1,6 +1,7 @@
 //! The disk fills up under a running cluster: writes are refused in words, nothing acknowledged is
 //! lost, and when there is room again it goes on. What is deleted makes room.
 
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
@@ -257,13 +258,20 @@ fn all(nodes: &Nodes, keys: u64, command: impl Fn(&[u8], &[u8]) -> Vec<u8> + Syn
 
 /// What each node's data takes on the disk, megabytes.
 fn used(nodes: &Nodes) -> Vec<u64> {
-    let of = |node| blocks(&nodes.folder.join(format!("node-{node}"))) * 512 / 1_000_000;
+    let named = |node| blocks(&nodes.folder.join(format!("node-{node}")));
+    let of = |node| (named(node) + deleted_blocks(nodes.process(node))) * 512 / 1_000_000;
     (1..=NODES).map(of).collect()
+}
+
+/// Those of files that are deleted, and that a process still has open.
+fn deleted_blocks(process: u32) -> u64 {
+    let open = std::fs::read_dir(format!("/proc/{process}/fd")).expect("it runs").flatten();
+    let files = open.filter_map(|entry| std::fs::metadata(entry.path()).ok());
+    files.filter(|file| file.nlink() == 0).map(|file| file.blocks()).sum()
 }
 
 /// Blocks of 512 bytes under a folder. Files may go meanwhile.
 fn blocks(path: &Path) -> u64 {
-    use std::os::unix::fs::MetadataExt;
     let Ok(entries) = std::fs::read_dir(path) else { return 0 };
     let of = |entry: std::fs::DirEntry| match entry.metadata() {
         Ok(data) if data.is_dir() => blocks(&entry.path()),
