@@ -5,7 +5,9 @@ use crate::codec;
 use crate::ids::{GroupId, TableVersion};
 use crate::kv::Reply;
 use crate::net::message::{Outcome, Work};
-use crate::shard::{Author, ConfigCommand, ConfigQuery, ConfigRefusal, ConfigReply, ConfigRequest};
+use crate::shard::{
+    Author, ConfigCommand, ConfigQuery, ConfigRefusal, ConfigReply, ConfigRequest, Table,
+};
 
 /// Asks for a change of the table. One that older nodes could not read is not even proposed.
 ///
@@ -57,6 +59,19 @@ pub async fn change_newest(
 /// When the config group did not answer; in words.
 pub async fn query(router: &Router, query: &ConfigQuery) -> Result<ConfigReply, String> {
     ask(router, Work::Query(codec::encode(query).into())).await
+}
+
+/// Asks for a table.
+///
+/// # Errors
+/// When the config group did not answer, or has none; in words.
+pub async fn table(router: &Router, which: &ConfigQuery) -> Result<Table, String> {
+    match query(router, which).await? {
+        ConfigReply::Table { table, .. } => {
+            Table::decode(&table).map_err(|error| error.to_string())
+        }
+        _ => Err("the config group has no table".into()),
+    }
 }
 
 async fn ask(router: &Router, work: Work) -> Result<ConfigReply, String> {

@@ -29,7 +29,7 @@ use crate::store::wal::{
     Standing,
 };
 use crate::time::MonoMillis;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Instant;
 use tokio::sync::{mpsc, oneshot, watch};
@@ -112,12 +112,17 @@ impl LogHandle {
     }
 
     /// Every group that should be here is. If something was lost once, and nobody knew whose, that is over as
-    /// soon as nobody is left who may have lost it: answers whether it is.
+    /// soon as nobody is left who may have lost it: answers whether it is. Of groups that the log does not know,
+    /// only `suspects` may have lived here.
     ///
     /// # Errors
     /// When it cannot be written, or the thread has stopped.
-    pub async fn mend(&self) -> Result<bool, String> {
-        self.call(|log| log.mend().map_err(|error| error.to_string())).await?
+    pub async fn mend(&self, suspects: BTreeSet<GroupId>) -> Result<bool, String> {
+        let mend = |log: &mut Log<RealDisk>| {
+            log.suspect_only(suspects);
+            log.mend().map_err(|error| error.to_string())
+        };
+        self.call(mend).await?
     }
 
     /// From here on every replica here counts as damaged, because the disk is older than it once

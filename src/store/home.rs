@@ -7,6 +7,7 @@
 //! DIR/table      the newest config table that the node has seen
 //! DIR/ages       how far the disks of other nodes had come
 //! DIR/boots      where each process of this disk began
+//! DIR/suspects   if the log has ever lost something, nobody knows whose: the groups that there were then
 //! DIR/leases     replicas here may have promised what leases for reads rest on
 //! DIR/reserve    space given back when the disk is full, so that deletes and compaction still run;
 //!                half of it only at the next start, which needs some too
@@ -19,24 +20,26 @@
 use super::private;
 use crate::age::{Boots, Memory};
 use crate::codec;
-use crate::ids::{ClusterId, Incarnation, NodeId};
+use crate::ids::{ClusterId, GroupId, Incarnation, NodeId};
 use crate::limits;
 use crate::shard::{InitPlan, Table};
 use nix::fcntl::{Flock, FlockArg};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
 /// What is in a data directory. A directory that holds anything else is not ours alone: its mode stays.
-const NAMES: [&str; 11] = [
+const NAMES: [&str; 12] = [
     "LOCK",
     "identity",
     "cluster",
     "table",
     "ages",
     "boots",
+    "suspects",
     "leases",
     "reserve",
     "log",
@@ -252,6 +255,20 @@ impl Home {
     /// When it cannot be written.
     pub fn remember_ages(&self, ages: &Memory) -> Result<(), HomeError> {
         write_bytes(&self.dir, "ages", &codec::encode(ages))
+    }
+
+    /// The groups that may have lived in what the log has lost. If that cannot be told, any may.
+    #[must_use]
+    pub fn suspects(&self) -> Option<BTreeSet<GroupId>> {
+        read(&self.dir.join("suspects")).ok().flatten()
+    }
+
+    /// Keeps them, synced: before the log is mended, for those of an earlier loss are too few.
+    ///
+    /// # Errors
+    /// When it cannot be written.
+    pub fn remember_suspects(&self, groups: &BTreeSet<GroupId>) -> Result<(), HomeError> {
+        write(&self.dir, "suspects", groups)
     }
 
     /// Whether replicas here may have promised what leases rest on, in this life or an earlier one.

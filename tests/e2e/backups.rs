@@ -10,6 +10,7 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::membership::{everything_is_there, votes_again, write};
+use crate::newcomer::ran;
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::resp::Client;
@@ -22,7 +23,7 @@ const ERRORS_MAX: usize = 30;
 fn an_old_folder_counts_for_nothing_and_its_node_comes_back_by_itself() {
     let mut cluster = Cluster::start();
     write(&cluster, 1, 0..200);
-    let data = copy_of_three(&mut cluster);
+    let data = copy_of(&mut cluster, 3);
     write(&cluster, 1, 200..500);
     cluster.kill(3);
     put_back(&data);
@@ -48,7 +49,7 @@ fn an_old_folder_counts_for_nothing_and_its_node_comes_back_by_itself() {
 fn an_old_folder_does_not_make_a_majority_with_a_node_that_was_away() {
     let mut cluster = Cluster::start();
     write(&cluster, 1, 0..200);
-    let data = copy_of_three(&mut cluster);
+    let data = copy_of(&mut cluster, 3);
     cluster.kill(2);
     // Acknowledged by nodes 1 and 3.
     write(&cluster, 1, 200..400);
@@ -68,6 +69,30 @@ fn an_old_folder_does_not_make_a_majority_with_a_node_that_was_away() {
     votes_again(&cluster, 3);
     everything_is_there(&cluster, 3, "w", 400);
     nobody_floods_the_log(&cluster);
+}
+
+#[test]
+fn disks_that_were_old_found_a_group_that_is_made_later() {
+    let mut cluster = Cluster::start();
+    for node in [2, 3] {
+        let data = copy_of(&mut cluster, node);
+        write(&cluster, node, 0..200);
+        cluster.kill(node);
+        put_back(&data);
+        cluster.revive(node);
+        let deadline = Instant::now() + LIMIT;
+        while !log_of(&cluster, node).contains("the log is whole again") {
+            assert!(Instant::now() < deadline, "node {node} is unsure\n{}", cluster.node_logs());
+            std::thread::sleep(Duration::from_millis(20));
+        }
+        votes_again(&cluster, node);
+    }
+    // Both are needed: one that still runs, and one that has to read which groups there were.
+    cluster.kill(3);
+    cluster.revive(3);
+    votes_again(&cluster, 3);
+    ran(&cluster, &["--timeout", "60", "join", "3", "--replicas", "2,3", "--wait"]);
+    everything_is_there(&cluster, 1, "w", 200);
 }
 
 #[test]
@@ -92,14 +117,14 @@ fn a_whole_cluster_goes_on_from_one_backup() {
     }
 }
 
-/// Copies the data of node 3 while it is stopped. It is up again then, and has everything.
-fn copy_of_three(cluster: &mut Cluster) -> std::path::PathBuf {
+/// Copies the data of a node while it is stopped. It is up again then, and has everything.
+fn copy_of(cluster: &mut Cluster, node: u16) -> std::path::PathBuf {
     cluster.wait_until_whole(LIMIT);
-    cluster.kill(3);
-    let data = cluster.folder.join("node-3").join("data");
+    cluster.kill(node);
+    let data = cluster.folder.join(format!("node-{node}")).join("data");
     copy_folder(&data, &data.with_extension("copy"));
-    cluster.revive(3);
-    cluster.wait_for_status("node 3 answers", LIMIT, |status| status.alive(3));
+    cluster.revive(node);
+    cluster.wait_for_status("it answers", LIMIT, |status| status.alive(node));
     cluster.wait_until_whole(LIMIT);
     data
 }

@@ -138,20 +138,20 @@ impl Host {
         lock(&self.began).clone()
     }
 
-    /// Every group that should be here is, and none of them has forgotten anything.
-    pub fn mend(self: &Arc<Self>) {
-        let host = self.clone();
-        actix_rt::spawn(async move {
-            match host.log.mend().await {
-                Ok(true) => {
-                    if host.shared.disk.unsure.swap(false, Relaxed) {
-                        tracing::info!("the log is whole again: every replica here was born anew");
-                    }
-                }
-                Ok(false) => {}
-                Err(trouble) => tracing::warn!("the log is not whole yet: {trouble}"),
-            }
-        });
+    /// Every group that should be here is, and none of them has forgotten anything. What the log has lost, an
+    /// earlier process wrote: so it concerns no group that is missing in a table that was `newest` since.
+    ///
+    /// # Errors
+    /// When it cannot be written down.
+    pub async fn mend(&self, newest: &Table) -> Result<(), String> {
+        let suspects: BTreeSet<GroupId> = newest.groups.keys().copied().collect();
+        let (home, groups) = (self.home.clone(), suspects.clone());
+        let kept = tokio::task::spawn_blocking(move || lock(&home).remember_suspects(&groups));
+        kept.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
+        if self.log.mend(suspects).await? && self.shared.disk.unsure.swap(false, Relaxed) {
+            tracing::info!("the log is whole again: every replica here was born anew");
+        }
+        Ok(())
     }
 
     /// Starts this node's replica of a group. On a disk that the group was founded with, it is a voter from

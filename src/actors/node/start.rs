@@ -141,7 +141,7 @@ impl Storage {
             node: settings.node,
             incarnation: home.identity().incarnation,
         };
-        let (log, recovered) =
+        let (mut log, recovered) =
             Log::open(RealDisk, &home.log_dir(), identity, LogOptions::default())
                 .map_err(trouble)?;
         if recovered.created && home.cluster().is_some() {
@@ -151,6 +151,9 @@ impl Storage {
                  cluster takes it back and gives it all data again",
                 home.log_dir().display()
             )));
+        }
+        if let Some(groups) = home.suspects() {
+            log.suspect_only(groups);
         }
         if recovered.torn_tail_bytes > 0 {
             tracing::warn!(bytes = recovered.torn_tail_bytes, "cut a torn tail off the log");

@@ -20,8 +20,8 @@ use crate::actors::supervision::{Restarts, guarded};
 use crate::ids::{GroupId, NodeId, TableVersion, Term};
 use crate::net::message::PeerMessage;
 use crate::shard::{
-    Author, ConfigCommand, ConfigReply, ConfigRequest, GroupInfo, InitPlan, LEVEL_NEWEST, NodeInfo,
-    Recovery, Routing, Table, TableStamp, protocol_of,
+    Author, ConfigCommand, ConfigQuery, ConfigReply, ConfigRequest, GroupInfo, InitPlan,
+    LEVEL_NEWEST, NodeInfo, Recovery, Routing, Table, TableStamp, protocol_of,
 };
 use actix::prelude::*;
 use std::cell::Cell;
@@ -130,6 +130,8 @@ pub(crate) struct Poller {
     preferring: Rc<Cell<bool>>,
     /// And that a new cluster may use all that its nodes know.
     raising: Rc<Cell<bool>>,
+    /// The log is being mended.
+    mending: Rc<Cell<bool>>,
     restarts: Restarts,
 }
 
@@ -154,6 +156,7 @@ impl Poller {
                 adopting: false,
                 preferring: Rc::default(),
                 raising: Rc::default(),
+                mending: Rc::default(),
                 restarts,
             }
         })
@@ -298,7 +301,7 @@ impl Poller {
                     let _ = shared.peers.control(*peer, &enlist);
                 }
             }
-            Step::Mend => self.seed.host.mend(),
+            Step::Mend => self.mend(),
             Step::Ask(peer) => {
                 let known = self.follow.known();
                 // Lost questions are asked again.
@@ -404,6 +407,24 @@ impl Poller {
         let recovery = Recovery { era, node: shared.node, disk: self.seed.info.incarnation };
         let command = ConfigCommand::Recover { group: GroupId::CONFIG, from, recovery };
         (era.number > from.number).then_some(command)
+    }
+
+    /// By the config group's own word on which groups there are: the table here may be as old as the disk.
+    fn mend(&self) {
+        if self.mending.replace(true) {
+            return;
+        }
+        let (router, host) = (self.router.clone(), self.seed.host.clone());
+        let mending = self.mending.clone();
+        actix_rt::spawn(async move {
+            let newest = ConfigQuery::Newest { known: TableVersion(0) };
+            let mend = async { host.mend(&config::table(&router, &newest).await?).await };
+            // It is asked for again as long as that is so.
+            if let Err(trouble) = mend.await {
+                tracing::warn!("the log is not whole yet: {trouble}");
+            }
+            mending.set(false);
+        });
     }
 
     /// Lets the table say that a lead is to stay here.

@@ -77,12 +77,7 @@ pub(super) async fn change(
 }
 
 async fn newest(caller: &Caller) -> Result<Table, String> {
-    match config::query(&caller.router, &ConfigQuery::WithSettings).await? {
-        ConfigReply::Table { table, .. } => {
-            Table::decode(&table).map_err(|error| error.to_string())
-        }
-        _ => Err("the config group has no table".into()),
-    }
+    config::table(&caller.router, &ConfigQuery::WithSettings).await
 }
 
 /// The pollers would bring it too, some tenths of a second later.

@@ -28,6 +28,8 @@ pub(super) struct Index {
     pub(super) has_holes: bool,
     /// That was so once: a group that is not known may have lived here.
     pub(super) mended: bool,
+    /// Only these may, if that is known: the others were made later.
+    pub(super) suspects: Option<BTreeSet<GroupId>>,
     pub(super) ledger: Ledger,
 }
 
@@ -109,7 +111,7 @@ impl Index {
             Standing::Damaged
         } else if is_known {
             Standing::Alive
-        } else if self.mended {
+        } else if self.mended && self.suspects.as_ref().is_none_or(|them| them.contains(&group)) {
             Standing::Dead
         } else {
             Standing::Unknown

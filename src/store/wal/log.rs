@@ -25,7 +25,7 @@ use crate::controls::{Control, active};
 use crate::ids::{ClusterId, GroupId, Incarnation, Index};
 use crate::limits;
 use crate::store::disk::{Disk, File};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -92,6 +92,12 @@ impl<D: Disk> Log<D> {
         let contents = self.shared.look();
         let log = contents.index.groups.get(&group);
         (contents.index.standing(group), log.and_then(|log| log.identity))
+    }
+
+    /// No other groups than these were there when this log last lost something, nobody knows whose. So no other
+    /// has lived here without its knowledge. It is not kept: see `Home::suspects`.
+    pub fn suspect_only(&mut self, groups: BTreeSet<GroupId>) {
+        self.shared.change().index.suspects = Some(groups);
     }
 
     /// If something was lost, and nobody knew whose, and every group that was known then has died since: the

@@ -331,8 +331,13 @@ fn what_nobody_knows_the_loser_of_is_over_when_all_have_begun_anew() {
     }
     assert!(files(&disk).len() <= 10, "{} files", files(&disk).len());
     drop(log);
-    let (log, recovered) = open(&disk);
+    let (mut log, recovered) = open(&disk);
     assert_eq!((recovered.damage, standing(&log, 8)), (Damage::None, Standing::Dead));
+    log.suspect_only(BTreeSet::from([1, 2, 3, 8, 9].map(GroupId)));
+    assert_eq!([8, 10].map(|group| standing(&log, group)), [Standing::Dead, Standing::Unknown]);
+    // They are those of the loss before.
+    log.distrust(log.synced()).expect("writes");
+    assert_eq!(standing(&log, 10), Standing::Damaged);
 }
 
 #[test]
