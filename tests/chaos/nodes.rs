@@ -9,6 +9,9 @@ use crate::shell::{must, run};
 pub(crate) const NODES: u16 = 5;
 /// A cluster that nobody disturbs is well within this time.
 const LIMIT: Duration = Duration::from_secs(120);
+/// What a replica says again and again that has committed what its leader lacks. It never gets well, so the clients'
+/// history would not be judged.
+const LOSS: &str = "the group has gone on without writes that it had acknowledged";
 
 /// See the module's first lines.
 #[derive(Clone)]
@@ -69,7 +72,12 @@ impl Nodes {
         loop {
             match self.ctl(words) {
                 Ok(printed) => return printed,
-                Err(trouble) => assert!(begun.elapsed() < LIMIT, "{trouble}\n{}", self.node_logs()),
+                Err(_) if begun.elapsed() < LIMIT => {}
+                Err(trouble) => {
+                    let logs = self.node_logs();
+                    assert!(!logs.contains(LOSS), "violation: {LOSS}\n{logs}");
+                    panic!("{trouble}\n{logs}");
+                }
             }
             std::thread::sleep(Duration::from_millis(200));
         }
