@@ -55,28 +55,10 @@ fn is_known(table: &Table, bucket: Bucket, epoch: Epoch) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{ClusterId, Incarnation, NodeId};
-    use crate::shard::{Actual, BucketRange, Founder, InitPlan, NodeInfo, Owner, ReplicatedLimits};
+    use crate::shard::{Actual, BucketRange, Owner, local_plan};
 
     fn table() -> Table {
-        let address = |port: u16| format!("127.0.0.1:{port}");
-        let info = NodeInfo {
-            incarnation: Incarnation(1),
-            quic: address(1),
-            redis: address(2),
-            cluster_port: address(3),
-            http: address(4),
-            zone: None,
-        };
-        let plan = InitPlan {
-            cluster: ClusterId([1; 16]),
-            hash_key: [2; 16],
-            founders: vec![Founder { node: NodeId(1), info }],
-            data_groups: 2,
-            replication: 1,
-            limits: ReplicatedLimits::default(),
-        };
-        Table::found(&plan).unwrap()
+        Table::found(&local_plan(1, 2)).unwrap()
     }
 
     #[test]

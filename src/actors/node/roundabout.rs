@@ -63,14 +63,10 @@ impl NodeInbound {
         for Answer { unit, outcome } in answers {
             // Nobody waits for it any more.
             let Some(detour) = shared.finding.detours.answered(unit) else { continue };
-            match outcome {
-                Outcome::NotDone(Refusal::NotLeader(named)) => {
-                    shared.asked_in_vain(detour.group, detour.to, named);
-                }
-                Outcome::NotDone(Refusal::NoReplica | Refusal::Stopping) => {
-                    shared.asked_in_vain(detour.group, detour.to, None);
-                }
-                _ => {}
+            if let Outcome::NotDone(refusal) = outcome
+                && let Some(named) = refusal.elsewhere()
+            {
+                shared.asked_in_vain(detour.group, detour.to, named);
             }
             by_asker.push((ReplyTo::Node(detour.from), Answer { unit: detour.unit, outcome }));
         }

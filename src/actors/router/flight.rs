@@ -704,10 +704,8 @@ impl Inner {
         match answer.outcome {
             Outcome::NotDone(refusal) => {
                 flight.open = flight.open.saturating_sub(1);
-                match refusal {
-                    Refusal::NotLeader(named) => self.asked_in_vain(answer.unit, named),
-                    Refusal::NoReplica | Refusal::Stopping => self.asked_in_vain(answer.unit, None),
-                    _ => {}
+                if let Some(named) = refusal.elsewhere() {
+                    self.asked_in_vain(answer.unit, named);
                 }
                 self.refused(answer.unit, refusal, now);
             }

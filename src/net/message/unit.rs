@@ -219,6 +219,18 @@ pub enum Refusal {
     Moving,
 }
 
+impl Refusal {
+    /// If it says that the group is not led where the unit was sent: who leads instead, if that is known.
+    #[must_use]
+    pub fn elsewhere(self) -> Option<Option<NodeId>> {
+        match self {
+            Self::NotLeader(named) => Some(named),
+            Self::NoReplica | Self::Stopping => Some(None),
+            _ => None,
+        }
+    }
+}
+
 /// What became of a unit.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum Outcome {

@@ -2,7 +2,7 @@
 
 use super::{Destination, Flight, Inner, Place, RETRY_MILLIS};
 use crate::ids::{GroupId, NodeId};
-use crate::net::message::{Answer, DETOURS_PROTOCOL, Outcome, Refusal};
+use crate::net::message::{Answer, DETOURS_PROTOCOL, Outcome};
 use crate::time::MonoMillis;
 
 impl Inner {
@@ -38,10 +38,8 @@ impl Inner {
     pub(super) fn tried_way(&self, answer: &Answer) {
         let Some(flight) = self.flights.get(&answer.unit) else { return };
         let Place::Sent(Destination::Through(node), _) = flight.place else { return };
-        let leads_nowhere = matches!(
-            answer.outcome,
-            Outcome::NotDone(Refusal::NotLeader(_) | Refusal::NoReplica | Refusal::Stopping)
-        );
+        let leads_nowhere =
+            matches!(answer.outcome, Outcome::NotDone(why) if why.elsewhere().is_some());
         if let Some(group) = self.group(flight.target) {
             self.shared.finding.ways.tried(group, node, !leads_nowhere);
         }
