@@ -290,7 +290,7 @@ impl Collection {
     /// Begins the second tree, or does without it.
     pub(in crate::kv) fn set_indexed(&mut self, yes: bool, nodes: &dyn Nodes) -> Result<(), Fault> {
         if !yes && let Some(mut writer) = self.index_writer(nodes) {
-            writer.take(0, u64::MAX, &mut |_, _| {})?;
+            writer.erase(0, u64::MAX)?;
         }
         self.index = yes.then(Tree::default);
         Ok(())

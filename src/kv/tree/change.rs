@@ -80,10 +80,25 @@ impl Writer<'_> {
         count: u64,
         taken: &mut dyn FnMut(Bytes, Bytes),
     ) -> Result<(), Fault> {
+        self.take_out(rank, count, Some(taken))
+    }
+
+    /// The same, of elements that nobody wants.
+    pub(in crate::kv) fn erase(&mut self, rank: u64, count: u64) -> Result<(), Fault> {
+        self.take_out(rank, count, None)
+    }
+
+    fn take_out(
+        &mut self,
+        rank: u64,
+        count: u64,
+        mut taken: Option<&mut dyn FnMut(Bytes, Bytes)>,
+    ) -> Result<(), Fault> {
         let end = self.tree.count.saturating_sub(count.min(self.tree.count.saturating_sub(rank)));
         while self.tree.count > end {
             let (before, most) = (self.tree.count, self.tree.count - end);
-            self.work(Seek::Rank(rank), Change::Take { most, taken: Some(&mut *taken) })?;
+            let taken = taken.as_mut().map(|taken| &mut **taken as _);
+            self.work(Seek::Rank(rank), Change::Take { most, taken })?;
             if self.tree.count >= before {
                 return Err(DamagedRow("collections").into());
             }

@@ -148,7 +148,7 @@ proptest! {
             let place = usize::from(place) % (model.len() + 1);
             match what {
                 0 if place < model.len() => {
-                    tree.writer().take(place as u64, 1, &mut |_, _| {}).unwrap();
+                    tree.writer().erase(place as u64, 1).unwrap();
                     model.remove(place);
                 }
                 1 if place < model.len() => {
@@ -199,7 +199,7 @@ fn queues_have_full_nodes_and_leave_nothing() {
         tree.store();
         assert!(tree.trunk.bytes / tree.store.0.len() as u64 > 800, "{}", tree.trunk.bytes);
         let from = if round % 3 == 0 { 0 } else { tree.tree.len() - 3_000 };
-        tree.writer().take(from, 3_000, &mut |_, _| {}).unwrap();
+        tree.writer().erase(from, 3_000).unwrap();
         tree.store();
     }
     assert_eq!((tree.tree.len(), tree.store.0.len(), tree.trunk.bytes), (0, 0, 0));

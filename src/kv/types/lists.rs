@@ -383,7 +383,7 @@ fn lrem(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     // From the end, so that those before keep their places.
     found.sort_unstable_by(|one, other| other.cmp(one));
     for place in &found {
-        list.writer(ground).take(*place, 1, &mut |_, _| {})?;
+        list.writer(ground).erase(*place, 1)?;
     }
     ground.notify_of(found.len() as u64, Class::List, "lrem");
     Ok(count(found.len() as u64))
@@ -400,8 +400,8 @@ fn ltrim(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         return Ok(Reply::Ok);
     }
     let (behind, mut list) = (from + left, list.writer(ground));
-    list.take(behind, u64::MAX, &mut |_, _| {})?;
-    list.take(0, from, &mut |_, _| {})?;
+    list.erase(behind, u64::MAX)?;
+    list.erase(0, from)?;
     Ok(Reply::Ok)
 }
 

@@ -173,7 +173,7 @@ impl Stream<'_> {
     fn take_all(&mut self, start: &[u8]) -> Result<(), Fault> {
         let (from, count) = self.extent(start)?;
         match self.held.index_writer(self.ground) {
-            Some(mut groups) if count > 0 => groups.take(from, count, &mut |_, _| {}),
+            Some(mut groups) if count > 0 => groups.erase(from, count),
             _ => Ok(()),
         }
     }

@@ -169,7 +169,7 @@ impl<'a> Stream<'a> {
             None => surplus,
         };
         if count > 0 {
-            self.held.writer(self.ground).take(0, count, &mut |_, _| {})?;
+            self.held.writer(self.ground).erase(0, count)?;
         }
         Ok(count)
     }
