@@ -9,7 +9,7 @@ use crate::actors::tallies::Counter;
 use crate::kv::Reply;
 use crate::kv::flow::Head;
 use crate::net::resp::{Paired, RespVersion, encode, encode_head, encode_push};
-use bytes::BytesMut;
+use bytes::{Buf, BytesMut};
 use std::future::Future;
 use std::io;
 use std::sync::Arc;
@@ -109,7 +109,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
             let is_large = gathered.len() > FREE_BYTES;
             let written = tokio::select! {
                 biased;
-                written = patiently(*patience, entry, stream.write_buf(gathered)) => written?,
+                // Not `write_buf`: its `writev` takes the long way through the kernel's files.
+                written = patiently(*patience, entry, stream.write(gathered)) => written?,
                 () = room.crowded(), if is_large => {
                     let why = "it takes nothing of a large reply, and others wait for its room";
                     return Err(io::Error::new(io::ErrorKind::TimedOut, why));
@@ -118,6 +119,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
             if written == 0 {
                 return Err(io::ErrorKind::WriteZero.into());
             }
+            gathered.advance(written);
             entry.stir();
             Counter::BytesOut.add(written);
             Counter::Writes.add(1);
@@ -172,8 +174,9 @@ async fn patiently<T>(
     tokio::select! {
         // First what is nearly always ready at once: whoever kills its own connection still hears so.
         biased;
-        done = tokio::time::timeout(patience, step) => {
-            done.unwrap_or_else(|_| Err(io::Error::new(io::ErrorKind::TimedOut, "it takes no replies")))
+        done = step => done,
+        () = async { tokio::time::sleep(patience).await } => {
+            Err(io::Error::new(io::ErrorKind::TimedOut, "it takes no replies"))
         }
         () = entry.killed() => Err(io::Error::new(io::ErrorKind::ConnectionAborted, "it was killed")),
     }
