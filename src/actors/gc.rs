@@ -43,8 +43,8 @@ const RECLAIM_SHARE: u64 = 8;
 /// well.
 const RECLAIM_LITTLE_BYTES: u64 = 256 * 1024 * 1024;
 const RECLAIM_LITTLE_MILLIS: u64 = 15 * 60_000;
-/// So many looks at everything take longer than an overlay keeps a delete from the store.
-const LOOKS_UNSTORED: usize = 5;
+/// So many looks at everything take longer than an overlay and the state thread keep a delete from the store.
+const LOOKS_UNSTORED: usize = 7;
 /// The disk counts as roomy again this far above the watermark, bytes.
 const ROOMY_BYTES: u64 = limits::DISK_LOW_BYTES + limits::DISK_LOW_BYTES / 4;
 
@@ -400,10 +400,10 @@ mod tests {
     #[test]
     fn deletes_count_once_the_store_has_them() {
         let mut gc = Gc::default();
-        let stored = [5, 9, 1, 1, 1, 1, 1].map(|living| gc.stored(living, false));
-        assert_eq!(stored, [5, 9, 9, 9, 9, 9, 1]);
+        let stored = [5, 9, 1, 1, 1, 1, 1, 1, 1].map(|living| gc.stored(living, false));
+        assert_eq!(stored, [5, 9, 9, 9, 9, 9, 9, 9, 1]);
         let swept: Vec<_> = (0..20).map(|look| gc.stored(0, look < 10)).collect();
-        assert_eq!(swept, [&[1; 14][..], &[0; 6]].concat(), "a collection once it is swept");
+        assert_eq!(swept, [&[1; 16][..], &[0; 4]].concat(), "a collection once it is swept");
     }
 
     #[test]

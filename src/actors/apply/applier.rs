@@ -27,8 +27,12 @@ use std::sync::Arc;
 /// Rows wait this long for others, milliseconds, before they are written to the store: they are in the
 /// log already, and rows written again meanwhile are written once.
 const FREEZE_MILLIS: u64 = 500;
-/// The same while many are written.
-const FREEZE_BUSY_MILLIS: u64 = 3_000;
+/// The same while many are written. The GC worker's persist comes sooner: with both, every other batch is small.
+const FREEZE_BUSY_MILLIS: u64 = 5_000;
+/// So many bytes of a freeze are done at a time: commands wait meanwhile.
+const FREEZE_STEP_BYTES: usize = 512 * 1024;
+/// Between two such steps, unless the batch is full.
+const FREEZE_STEP_MILLIS: u64 = 8;
 /// Answers kept back until the sink gets them all together.
 const ANSWERS_MAX: usize = 512;
 
@@ -55,6 +59,7 @@ pub struct Applier<S> {
     installing: Vec<(u64, Installing)>,
     /// Groups that are forgotten once the persist with this token is done.
     resetting: Vec<(u64, Reply<Result<(), String>>)>,
+    /// When the last freeze was, or the last step of one that is under way.
     frozen_at: MonoMillis,
     /// What was applied is wanted as it is: nothing more is, until it is frozen.
     holds: bool,

@@ -277,6 +277,51 @@ fn a_state_that_fails_forgets_the_membership_with_the_rest() {
     assert_eq!((opened.applied.index, opened.membership), (Index(0), born));
 }
 
+/// An entry that gives so many keys this value, of a kilobyte.
+fn fill(index: u64, keys: usize, value: u8) -> Vec<ApplyItem> {
+    let pairs = (0..keys).map(|key| (key.to_string().into(), vec![value; 1_000].into())).collect();
+    vec![ApplyItem::Entries(vec![entry(index, &[Keys::MSet { pairs }])])]
+}
+
+#[test]
+fn a_large_freeze_goes_in_steps_and_has_what_came_between_them() {
+    let store = Arc::new(Flaky::default());
+    let mut bench = Bench::on(store.clone());
+    bench.open(ONE).unwrap();
+    bench.work(ONE, fill(1, 3_000, 1));
+    bench.turn(vec![ApplyCommand::Persist]);
+    bench.work(ONE, fill(2, 3_100, 2));
+    let mut steps = 0;
+    while !bench.store_one() {
+        bench.now += bench.applier.wait_millis(MonoMillis(bench.now)).expect("it goes on");
+        bench.turn(Vec::new());
+        steps += 1;
+    }
+    assert!(steps > 3 && bench.now < 500, "{steps} steps in {} ms", bench.now);
+    assert!(matches!(bench.ear.0.lock().unwrap().commands[0], Command::Persist { .. }));
+
+    let mut bench = Bench::on(store);
+    assert_eq!(bench.open(ONE).unwrap().applied.index, Index(2));
+    let reads = vec![read(1, "0"), read(2, "2999"), read(3, "3099")];
+    bench.work(ONE, vec![ApplyItem::Reads { reads, clock: UnixMillis(1), until: None }]);
+    let value = Outcome::Done(vec![Reply::Bulk(vec![2; 1_000].into())]);
+    assert_eq!(bench.outcomes(), [1, 2, 3].map(|unit| (unit, value.clone())));
+}
+
+#[test]
+fn who_wants_a_view_does_not_wait_for_the_steps_of_a_freeze() {
+    let mut bench = Bench::on(Arc::default());
+    bench.open(ONE).unwrap();
+    bench.work(ONE, fill(1, 3_000, 1));
+    bench.turn(vec![ApplyCommand::Persist]);
+    assert!(bench.ear.0.lock().unwrap().commands.is_empty());
+    bench.turn(vec![ApplyCommand::View { group: ONE, reply: Box::new(drop) }]);
+    let commands = Vec::from(std::mem::take(&mut bench.ear.0.lock().unwrap().commands));
+    let [Command::Write(_), Command::Persist { .. }, Command::View { .. }] = commands[..] else {
+        panic!("{commands:?}");
+    };
+}
+
 #[test]
 fn a_life_of_rows_that_was_begun_is_known_after_a_restart() {
     let store = Arc::new(Flaky::default());

@@ -114,9 +114,10 @@ impl Batch {
         Self::default()
     }
 
-    /// One that has room for so many rows, and bytes of keys and small values.
-    pub(super) fn with_capacity(rows: usize, bytes: usize) -> Self {
-        Self { rows: Vec::with_capacity(rows), buffer: Vec::with_capacity(bytes), ..Self::new() }
+    /// Makes room for so many more rows, and bytes of keys and small values.
+    pub(super) fn reserve(&mut self, rows: usize, bytes: usize) {
+        self.rows.reserve_exact(rows);
+        self.buffer.reserve_exact(bytes);
     }
 
     /// Writes a row. The last word on a key counts.

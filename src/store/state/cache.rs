@@ -17,7 +17,7 @@ use std::hint::black_box;
 /// A byte of each of the first cache lines of a row. The processor foresees further ones by itself.
 const WARMED: [usize; 4] = [0, 64, 128, 192];
 
-/// Where a row is, for as long as it stays.
+/// Where a row is, for as long as it stays, or until [`RowCache::close_gaps`].
 pub(super) type RowId = u32;
 
 /// See the module.
@@ -164,6 +164,19 @@ impl RowCache {
         }
     }
 
+    /// Gives back the memory for the places of rows that have gone, if those are most. The others move.
+    pub(super) fn close_gaps(&mut self) {
+        if self.free.len() * 4 <= self.rows.len() * 3 {
+            return;
+        }
+        self.rows.retain(|row| !row.buffer.is_empty());
+        self.rows.shrink_to_fit();
+        (self.index, self.free) = (HashTable::with_capacity(self.rows.len()), Vec::new());
+        for (id, Row { hash, .. }) in (0..).zip(&self.rows) {
+            self.index.insert_unique(spread(*hash), (id, *hash), |(_, hash)| spread(*hash));
+        }
+    }
+
     fn hash(&self, key: &[u8]) -> u32 {
         self.hasher.hash_one(key) as u32
     }
@@ -193,6 +206,20 @@ mod tests {
         }
         cache.forget(id);
         assert_eq!((cache.find(b"key"), cache.bytes), (None, 0));
+    }
+
+    #[test]
+    fn when_most_rows_have_gone_their_places_go_too() {
+        let mut cache = RowCache::default();
+        let keys: Vec<_> = (0..1_000_u32).map(u32::to_be_bytes).collect();
+        let ids = Vec::from_iter(keys.iter().map(|key| cache.add(key, Value::Small(key), WRITTEN)));
+        ids.into_iter().filter(|id| id % 10 > 0).for_each(|id| cache.forget(id));
+        cache.close_gaps();
+        assert!(cache.rows.capacity() < 200 && cache.index.capacity() < 200);
+        for (number, key) in keys.iter().enumerate() {
+            let value = cache.find(key).and_then(|id| cache.row(id).value().kept());
+            assert_eq!(value.as_deref(), (number % 10 == 0).then_some(&key[..]));
+        }
     }
 
     #[test]

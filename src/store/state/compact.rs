@@ -71,6 +71,8 @@ struct Shared {
     is_asked: AtomicBool,
     /// That is being done.
     is_reclaiming: AtomicBool,
+    /// And that by rewriting tables of the last level.
+    is_rewriting: AtomicBool,
     /// Another thread writes a table.
     is_writing: AtomicBool,
     /// Bytes that were written since the last round began.
@@ -123,9 +125,11 @@ impl Compactor {
         written
     }
 
-    /// Whether a round of giving back space is under way.
-    pub(super) fn is_reclaiming(&self) -> bool {
-        self.shared.is_reclaiming.load(Ordering::Acquire)
+    /// Whether a new table may have to wait for seconds, because space is given back. fjall's own thread flushes
+    /// nothing while all is rewritten (`major_compaction_lock`), and nobody adds a table while some are.
+    pub(super) fn keeps_out(&self, needs_flush: bool) -> bool {
+        let Shared { is_reclaiming, is_rewriting, .. } = &*self.shared;
+        (if needs_flush { is_reclaiming } else { is_rewriting }).load(Ordering::Acquire)
     }
 
     /// Asks for a round of giving back space. During one it means one more.
@@ -200,6 +204,8 @@ impl Worker<'_> {
             let step = self.step();
             let _ = busy.send(self.is_flushing());
             self.shared.is_reclaiming.store(self.round.is_some(), Ordering::Release);
+            let is_rewriting = matches!(self.round, Some(Round { stage: Stage::Last { .. }, .. }));
+            self.shared.is_rewriting.store(is_rewriting, Ordering::Release);
             if self.shared.stop.load(Ordering::Acquire) {
                 return;
             }

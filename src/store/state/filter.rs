@@ -8,8 +8,10 @@
 //! replaced go too ([`Shadow`]). There is nothing below them that could come to light.
 //!
 //! The filter sees every row that is written, so it also ends a compaction that takes the room which
-//! others need, or that the store cannot wait for any more ([`Brake`]).
+//! others need, or that the store cannot wait for any more, and keeps it to its pace
+//! ([`Brake`]).
 
+use super::pace::{Pace, worked};
 use super::shadow::Shadow;
 use super::store::Forgotten;
 use crate::limits;
@@ -22,11 +24,14 @@ use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 /// What compaction leaves free: the log and the flushing of memtables need it.
 pub(super) const KEPT_FREE_BYTES: u64 = limits::DISK_RESERVE_BYTES / 4;
 /// Between two looks at how much is left.
 const BYTES_PER_LOOK: usize = 4 * 1024 * 1024;
+/// Between two rests: less than a millisecond of work.
+const BYTES_PER_REST: usize = 64 * 1024;
 
 thread_local! {
     /// For the next compaction of this thread: its filter is made by the thread that compacts.
@@ -42,13 +47,14 @@ pub(super) fn with_shadow<T>(shadow: Shadow, compact: impl FnOnce() -> T) -> T {
     outcome
 }
 
-/// Ends a compaction that is under way.
-#[derive(Clone)]
+/// Slows a compaction that is under way, or ends it.
+#[derive(Clone, Default)]
 pub(super) struct Brake {
     /// A folder on the disk that it writes to.
     pub dir: PathBuf,
     /// The store is being closed.
     pub stop: Arc<AtomicBool>,
+    pub pace: Pace,
 }
 
 impl Brake {
@@ -81,10 +87,14 @@ impl Factory for FilterFactory {
     }
 
     fn make_filter(&self, context: &Context) -> Box<dyn CompactionFilter> {
+        let (shadow, mut brake) = (SHADOW.take(), self.brake.clone());
+        if shadow.is_some() {
+            // Flushes wait meanwhile.
+            brake.pace = Pace::default();
+        }
         // Anywhere else the shadow may hold the very rows that are merged.
-        let shadow = SHADOW.take().filter(|_| context.is_last_level);
-        let (forgotten, brake) = (self.forgotten.clone(), self.brake.clone());
-        Box::new(RowFilter { forgotten, shadow, brake, passed: 0, home: None, drop: false })
+        let shadow = shadow.filter(|_| context.is_last_level);
+        Box::new(RowFilter::new(self.forgotten.clone(), shadow, brake))
     }
 }
 
@@ -92,14 +102,20 @@ struct RowFilter {
     forgotten: Forgotten,
     shadow: Option<Shadow>,
     brake: Brake,
-    /// Bytes since the last look at the brake.
+    /// Bytes so far.
     passed: usize,
+    /// Processor time at the last rest.
+    worked: Duration,
     /// The home of the last row, and what was said of it.
     home: Option<rows::RowHome>,
     drop: bool,
 }
 
 impl RowFilter {
+    fn new(forgotten: Forgotten, shadow: Option<Shadow>, brake: Brake) -> Self {
+        Self { forgotten, shadow, brake, passed: 0, worked: worked(), home: None, drop: false }
+    }
+
     fn is_forgotten(&mut self, key: &[u8]) -> bool {
         let home = rows::home(key);
         if home.is_none() {
@@ -115,10 +131,14 @@ impl RowFilter {
 
 impl CompactionFilter for RowFilter {
     fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
+        let before = self.passed;
         self.passed += item.key().len() + item.value()?.len();
-        if self.passed >= BYTES_PER_LOOK {
-            self.passed = 0;
+        let is_time = |bytes| before / bytes != self.passed / bytes;
+        if is_time(BYTES_PER_LOOK) {
             self.brake.check()?;
+        }
+        if is_time(BYTES_PER_REST) {
+            self.brake.pace.rest(&mut self.worked);
         }
         let is_dead = self.is_forgotten(item.key())
             || match &mut self.shadow {
@@ -143,9 +163,7 @@ mod tests {
             counter.fetch_add(1, Ordering::Relaxed);
             rows::home(key).is_some_and(|home| home.bucket == Some((Bucket(1), Epoch(1))))
         });
-        let brake = Brake { dir: PathBuf::new(), stop: Arc::default() };
-        let (shadow, home) = (None, None);
-        let mut filter = RowFilter { forgotten, shadow, brake, passed: 0, home, drop: false };
+        let mut filter = RowFilter::new(forgotten, None, Brake::default());
         for bucket in [1, 2] {
             for n in 0..10u8 {
                 let generation = rows::RowGeneration(1);

@@ -20,6 +20,7 @@ use super::journal::{self, JournalCut};
 use super::layers::merged;
 use super::opening::{await_flushes, check_journal, open_behind};
 use super::options::FjallOptions;
+use super::pace::Pacer;
 use super::packed::{pack, unpack};
 use super::shredder::Shredder;
 use super::store::{OpenError, StateError, StateStats, StateStore, StateView};
@@ -32,9 +33,9 @@ use bytes::Bytes;
 use lsm_tree::{InternalValue, SeqNo, ValueType};
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::Duration;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{Duration, Instant};
 
 /// Memtables that may wait to be flushed before the active one is allowed to grow beyond its size.
 /// Below fjall's own limit of four, at which it would hold up the writer.
@@ -55,6 +56,8 @@ const SHORT_BYTES: u64 = 4 * limits::DISK_LOW_BYTES;
 const MEMTABLE_PARTS_IN_NEED: u64 = 8;
 /// Between two looks at whether the disk has room again.
 const DISK_POLL: Duration = Duration::from_millis(100);
+/// A table may wait after each so many rows: less than a millisecond of work.
+const ROWS_PER_STEP: usize = 256;
 /// The shredder may keep one file for so many open tables: descriptors are shared out by those.
 const OPEN_TABLES_PER_KEPT: usize = 16;
 
@@ -62,6 +65,7 @@ const OPEN_TABLES_PER_KEPT: usize = 16;
 pub struct FjallStore {
     // The thread first: it is joined before the database is closed.
     compactor: Compactor,
+    pacer: Mutex<Pacer>,
     editions: Arc<Editions>,
     shredder: Arc<Shredder>,
     rows: Keyspace,
@@ -95,8 +99,7 @@ impl FjallStore {
                 "state store: the journal ended in something that is no whole batch"
             );
         }
-        let stop = Arc::<AtomicBool>::default();
-        let brake = Brake { dir: dir.to_path_buf(), stop: Arc::clone(&stop) };
+        let brake = Brake { dir: dir.to_path_buf(), ..Brake::default() };
         let (database, rows) = open_behind(dir, options, &brake)?;
         let replayed = rows.tree.active_memtable();
         let unflushed = Unflushed::new(options.memtable_bytes.min(limits::MEMTABLE_BYTES));
@@ -108,9 +111,10 @@ impl FjallStore {
         let editions = Arc::new(Editions::new(rows.clone(), visible, Arc::clone(&shredder)));
         let tables = Tables::new(rows.clone(), Arc::clone(&editions), options);
         let compactor =
-            Compactor::start(tables, options.reclaim_whole_bytes_max, stop).map_err(io)?;
+            Compactor::start(tables, options.reclaim_whole_bytes_max, brake.stop).map_err(io)?;
         Ok(Self {
             compactor,
+            pacer: Pacer::new(brake.pace, options.level0_runs_max).into(),
             editions,
             shredder,
             database,
@@ -234,8 +238,11 @@ impl FjallStore {
         batches.iter().any(|batch| !batch.applied().is_empty())
             && bytes as u64 >= self.memtable_bytes_max / MEMTABLE_PARTS_OF_TABLE
             && free_bytes(&self.dir) >= SHORT_BYTES
-            // That keeps new tables out for seconds.
-            && !self.compactor.is_reclaiming()
+            && !self.compactor.keeps_out(self.database.write_buffer_size() > 0)
+    }
+
+    fn pacer(&self) -> MutexGuard<'_, Pacer> {
+        self.pacer.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Makes tables of all memtables, which would hide newer rows in a table. False if not now.
@@ -248,12 +255,16 @@ impl FjallStore {
     }
 
     /// All or nothing, and synced. No memtable has rows.
-    fn write_table(&self, batches: &[Arc<Batch>]) -> lsm_tree::Result<()> {
+    fn write_table(&self, batches: &[Arc<Batch>], at: &dyn Fn(f64)) -> lsm_tree::Result<()> {
         let tree = &self.rows.tree;
         // Whoever clears away unknown tables, or needs level 0 empty, takes it, too.
         let _flushing = tree.get_flush_lock();
         let number = self.database.supervisor.seqno.next();
-        let rows = self.stored(batches).map(|(key, value)| {
+        let all: usize = batches.iter().map(|batch| batch.len()).sum();
+        let rows = self.stored(batches).enumerate().map(|(done, (key, value))| {
+            if done % ROWS_PER_STEP == 0 {
+                at(done as f64 / all as f64);
+            }
             Ok(match value {
                 Some(value) => {
                     InternalValue::from_components(key, value.as_ref(), number, ValueType::Value)
@@ -305,13 +316,18 @@ impl StateStore for FjallStore {
     }
 
     fn write(&self, batches: &[Arc<Batch>]) -> Result<(), StateError> {
+        self.write_slowly(batches, &|_| {})
+    }
+
+    fn write_slowly(&self, batches: &[Arc<Batch>], at: &dyn Fn(f64)) -> Result<(), StateError> {
         let bytes = batches.iter().map(|batch| batch.bytes()).sum();
+        self.pacer().writes(Instant::now());
         self.wait_for_room(bytes)?;
         self.compactor.count(bytes);
         if !(self.is_for_table(batches, bytes) && self.flush()?) {
             return self.write_memtable(batches, bytes);
         }
-        let written = self.compactor.beside(|| self.write_table(batches));
+        let written = self.compactor.beside(|| self.write_table(batches, at));
         written.map_err(fatal)
     }
 
@@ -331,6 +347,10 @@ impl StateStore for FjallStore {
         }
         self.editions.let_go();
         let is_short = free_bytes(&self.dir) < SHORT_BYTES;
+        let is_awaited = is_short
+            || self.rows.sealed_memtable_count() >= SEALED_MEMTABLES_MAX
+            || self.is_closing.load(Ordering::Acquire);
+        self.pacer().look(self.rows.tree.l0_run_count(), is_awaited, Instant::now());
         let parts = if is_short { MEMTABLE_PARTS_IN_NEED } else { 1 };
         let bytes = self.memtable_bytes.load(Ordering::Relaxed);
         let is_full = bytes >= self.memtable_bytes_max / parts;

@@ -5,6 +5,9 @@ use crate::limits;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+/// With so many tables in level 0 lsm-tree's leveled strategy merges it, however small they are.
+pub(super) const LEVEL0_TABLES: usize = 4;
+
 /// How a [`FjallStore`](super::FjallStore) is opened.
 #[derive(Clone)]
 pub struct FjallOptions {

@@ -12,9 +12,10 @@
 //! stay is limited. So the apply thread's turn is: apply; freeze and submit if [`Overlay::can_freeze`];
 //! and while [`Overlay::must_wait`], wait for `written` and do nothing else.
 
-use super::batch::{Batch, BatchNumber, FrozenBatch, OverlayId, Value, is_key};
+use super::batch::{BatchNumber, FrozenBatch, OverlayId, Value, is_key};
 use super::cache::{RowCache, RowId};
 use super::changed::Changed;
+use super::freezing::Freezing;
 use super::layers::merged;
 use super::room::{OverlayRoom, Share};
 use super::store::{StateError, StateStore};
@@ -64,6 +65,7 @@ struct Active {
     bytes: usize,
     /// Changes of rows that were active already.
     rewrites: usize,
+    freezing: Option<Freezing>,
 }
 
 /// A batch on its way to the store.
@@ -151,6 +153,7 @@ impl Overlay {
     pub fn take_back(&mut self, prefix: &[u8]) {
         let written = self.last_written();
         let cache = self.cache.get_mut();
+        self.active.freezing = None;
         for &id in self.active.rows.take().all() {
             let row = cache.row(id);
             if !row.key().starts_with(prefix) {
@@ -169,6 +172,22 @@ impl Overlay {
         cache.shrink(0, written);
     }
 
+    /// Does about so many bytes of the next freeze ahead of it; whether more of that is left.
+    pub fn freeze_ahead(&mut self, bytes: usize) -> bool {
+        if !self.has_room() || self.active.bytes <= bytes && !self.is_freezing() {
+            return false;
+        }
+        let (cache, rows) = (self.cache.get_mut(), self.active.rows.get_mut().all());
+        let freezing = self.active.freezing.get_or_insert_with(|| Freezing::ahead(cache, rows));
+        freezing.step(cache, rows, bytes)
+    }
+
+    /// Whether that has begun. The freeze should follow soon.
+    #[must_use]
+    pub fn is_freezing(&self) -> bool {
+        self.active.freezing.is_some()
+    }
+
     /// Takes the active rows for the state thread; `None` if [`Overlay::can_freeze`] is false. Hand the
     /// batches on in the order of their numbers. Not in the middle of an entry.
     pub fn freeze(&mut self) -> Option<FrozenBatch> {
@@ -176,16 +195,9 @@ impl Overlay {
             return None;
         }
         self.last_frozen.0 += 1;
-        let Active { rows, applied, bytes, .. } = std::mem::take(&mut self.active);
-        let (changed, cache) = (rows.into_inner(), self.cache.get_mut());
-        let rows = changed.all().iter().map(|id| cache.row(*id));
-        let small_bytes = rows.clone().map(|row| row.small_bytes()).sum();
-        let mut batch = Batch::with_capacity(rows.len(), small_bytes);
-        let mut removed = Vec::new();
-        for (id, row) in changed.all().iter().zip(rows) {
-            batch.push(row.key(), row.value());
-            removed.extend(row.value().bytes().is_none().then_some(*id));
-        }
+        let Active { rows, applied, bytes, freezing, .. } = std::mem::take(&mut self.active);
+        let (mut batch, removed) =
+            freezing.unwrap_or_default().finish(self.cache.get_mut(), rows.into_inner().all());
         applied.into_iter().for_each(|(group, index)| batch.set_applied(group, index));
         let frozen =
             FrozenBatch { overlay: self.id, number: self.last_frozen, batch: batch.into() };
@@ -214,6 +226,12 @@ impl Overlay {
             if cache.row(id).batch == *batch {
                 cache.forget(id);
             }
+        }
+        let names_rows = !ids.is_empty()
+            || !self.active.rows.get_mut().all().is_empty()
+            || self.frozen.iter().any(|one| !one.removed.is_empty());
+        if !names_rows {
+            cache.close_gaps();
         }
     }
 
@@ -296,6 +314,7 @@ impl Overlay {
         if known.is_some() && row.batch == batch {
             self.active.bytes -= row.bytes();
             self.active.rewrites += usize::from(matches!(value, Value::Small(_)));
+            self.active.freezing.iter_mut().for_each(|freezing| freezing.changed(id));
         } else {
             self.active.rows.get_mut().push(id, key);
         }

@@ -14,7 +14,7 @@ use crate::limits;
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Commands that wait in the ordinary lane.
 pub const QUEUE_COMMANDS_MAX: usize = 1024;
@@ -173,6 +173,17 @@ impl Queue {
         }
     }
 
+    /// Returns then, or as soon as there is work for which somebody may wait.
+    pub(super) fn rest_until(&self, end: Instant) {
+        let can_wait = |lanes: &mut Lanes| {
+            let is_persist = |place: &Place<Command>| matches!(place.1, Command::Persist { .. });
+            !lanes.is_closed && lanes.bulk.is_empty() && lanes.ordinary.iter().all(is_persist)
+        };
+        if let Some(left) = end.checked_duration_since(Instant::now()) {
+            drop(self.arrived.wait_timeout_while(self.lanes(), left, can_wait));
+        }
+    }
+
     fn lanes(&self) -> MutexGuard<'_, Lanes> {
         // Nothing that could panic runs under this lock.
         self.lanes.lock().unwrap_or_else(PoisonError::into_inner)
@@ -271,6 +282,24 @@ mod tests {
         queue.close();
         assert_eq!(drain(&queue), "b b f b f b stop");
         assert!(matches!(queue.submit(bulk()), Err(SubmitError::Closed(_))));
+    }
+
+    #[test]
+    fn a_rest_ends_for_anything_but_a_persist() {
+        let rests = |time, call: &(dyn Fn(&Queue) + Sync)| {
+            let (queue, end) = (Queue::default(), Instant::now() + time);
+            std::thread::scope(|scope| {
+                scope.spawn(|| call(&queue));
+                queue.rest_until(end);
+            });
+            Instant::now() >= end
+        };
+        let (short, long) = (Duration::from_millis(20), Duration::from_secs(60));
+        let persist = || Command::Persist { overlay: OverlayId(0), token: 1 };
+        assert!(rests(short, &|queue| queue.submit(persist()).expect("room")));
+        assert!(!rests(long, &|queue| queue.submit(write(1)).expect("room")));
+        assert!(!rests(long, &|queue| queue.submit(bulk()).expect("room")));
+        assert!(!rests(long, &Queue::close));
     }
 
     #[test]

@@ -106,6 +106,14 @@ pub trait StateStore: Send + Sync + 'static {
     /// When the store has failed; nothing may be written any more.
     fn write(&self, batches: &[Arc<Batch>]) -> Result<(), StateError>;
 
+    /// The same. Where it can wait, it tells `at` how much is done, from 0 to 1; that may take its time.
+    ///
+    /// # Errors
+    /// As for [`StateStore::write`].
+    fn write_slowly(&self, batches: &[Arc<Batch>], _at: &dyn Fn(f64)) -> Result<(), StateError> {
+        self.write(batches)
+    }
+
     /// Returns once everything written is on disk.
     ///
     /// # Errors

@@ -17,7 +17,7 @@
 
 use super::edition::{Editions, find_in};
 use super::filter::with_shadow;
-use super::options::FjallOptions;
+use super::options::{FjallOptions, LEVEL0_TABLES};
 use super::shadow::{Shadow, Sorted};
 use super::store::Forgotten;
 use crate::limits::{self, TABLE_BYTES};
@@ -39,8 +39,6 @@ const LANE: u8 = LAST - 1;
 /// The most that one step of ordinary compaction merges below level 0, usually: a table and what
 /// it overlaps in the next level, which is ten times as large.
 const STEP_BYTES: u64 = 11 * TABLE_BYTES;
-/// With so many tables in level 0 lsm-tree's leveled strategy merges it, however small they are.
-const LEVEL0_TABLES: usize = 4;
 /// Keys looked at in a table to find out how much of it is dead.
 const SAMPLES: u64 = 16;
 /// What is longer than the key of any row: the prefix of a row, its hash, and the largest key.

@@ -603,6 +603,8 @@ enum Op {
     Put(u8, u8),
     Delete(u8),
     Applied,
+    /// So many bytes of the next freeze.
+    Ahead(usize),
     Freeze,
     /// What was changed in the space of this key.
     Discard(u8),
@@ -623,6 +625,7 @@ fn op() -> impl Strategy<Value = Op> {
         6 => (0..40u8, any::<u8>()).prop_map(|(key, value)| Op::Put(key, value)),
         3 => (0..40u8).prop_map(Op::Delete),
         1 => Just(Op::Applied),
+        3 => (1..2_000usize).prop_map(Op::Ahead),
         2 => Just(Op::Freeze),
         1 => (0..40u8).prop_map(Op::Discard),
         2 => Just(Op::Write),
@@ -655,6 +658,7 @@ proptest! {
                     model.remove(&row(key));
                 }
                 Op::Applied => overlay.set_applied(GroupId(1), Index(1)),
+                Op::Ahead(bytes) => _ = overlay.freeze_ahead(bytes),
                 Op::Freeze if overlay.can_freeze() => {
                     on_the_way.extend(overlay.freeze());
                     at_freeze = model.clone();

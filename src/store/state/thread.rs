@@ -14,10 +14,13 @@ use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::thread::JoinHandle;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How long without a command until the store gets a chance to tidy up.
 const IDLE: Duration = Duration::from_secs(1);
+/// A write is spread over half of the time in which its rows came, and so long at most. Replicas write at the same
+/// moment, and clients would wait for whoever took the processor for all of it at once.
+const SPREAD_MAX: Duration = Duration::from_millis(1_500);
 
 /// Where the state thread's answers go. Called on that thread: must not block.
 pub trait StateEvents: Send + 'static {
@@ -70,7 +73,8 @@ impl StateThread {
     pub fn spawn(store: Arc<dyn StateStore>, events: Box<dyn StateEvents>) -> io::Result<Self> {
         let queue = Arc::<Queue>::default();
         let (its, unpersisted) = (Arc::clone(&store), BTreeMap::new());
-        let worker = Worker { store: its, events, queue: Arc::clone(&queue), unpersisted };
+        let began = Instant::now();
+        let worker = Worker { store: its, events, queue: Arc::clone(&queue), unpersisted, began };
         let thread =
             std::thread::Builder::new().name("state".to_string()).spawn(move || worker.run())?;
         Ok(Self { store, queue, thread: Some(thread) })
@@ -103,6 +107,8 @@ struct Worker {
     queue: Arc<Queue>,
     /// Applied indices of batches written since the last sync. Bounded by the groups of the node.
     unpersisted: BTreeMap<GroupId, Index>,
+    /// When the last write of applied rows did.
+    began: Instant,
 }
 
 impl Worker {
@@ -128,7 +134,11 @@ impl Worker {
 
     fn write(&mut self, writes: &[FrozenBatch]) -> Result<(), StateError> {
         let batches: Vec<_> = writes.iter().map(|frozen| Arc::clone(&frozen.batch)).collect();
-        self.store.write(&batches)?;
+        let before = std::mem::replace(&mut self.began, Instant::now());
+        let (began, queue) = (self.began, &self.queue);
+        let spread = SPREAD_MAX.min((began - before) / 2);
+        self.store
+            .write_slowly(&batches, &|done| queue.rest_until(began + spread.mul_f64(done)))?;
         for batch in &batches {
             self.unpersisted.extend(batch.applied());
         }

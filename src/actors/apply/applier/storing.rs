@@ -1,6 +1,9 @@
 //! What was applied on its way to the store, and what has to wait until it is there.
 
-use super::{AfterFreeze, Applier, FREEZE_BUSY_MILLIS, FREEZE_MILLIS, Installing};
+use super::{
+    AfterFreeze, Applier, FREEZE_BUSY_MILLIS, FREEZE_MILLIS, FREEZE_STEP_BYTES, FREEZE_STEP_MILLIS,
+    Installing,
+};
 use crate::actors::apply::ApplySink;
 use crate::actors::apply::command::Reply;
 use crate::actors::apply::live::GroupLife;
@@ -12,16 +15,24 @@ use crate::store::state::Command;
 use crate::time::MonoMillis;
 
 impl<S: ApplySink> Applier<S> {
-    /// From one freeze to the next at the latest.
+    /// From one freeze, or a step of one, to the next at the latest.
     pub(super) fn freeze_millis(&self) -> u64 {
-        if self.overlay.is_busy() { FREEZE_BUSY_MILLIS } else { FREEZE_MILLIS }
+        match (self.overlay.is_freezing(), self.overlay.is_busy()) {
+            (true, _) => FREEZE_STEP_MILLIS,
+            (false, true) => FREEZE_BUSY_MILLIS,
+            (false, false) => FREEZE_MILLIS,
+        }
     }
 
+    /// A large freeze for which nobody waits is done in steps.
     pub(super) fn freeze_if_due(&mut self, now: MonoMillis) {
-        let due = !self.after_freeze.is_empty()
+        let can_wait = |wanted: &AfterFreeze| matches!(wanted, AfterFreeze::Persist(None));
+        let is_awaited = self.overlay.is_full() || !self.after_freeze.iter().all(can_wait);
+        let is_asked = !self.after_freeze.is_empty() && (is_awaited || !self.overlay.is_freezing());
+        let due = is_asked
             || self.overlay.has_much()
             || (self.overlay.has_active() && now.since(self.frozen_at) >= self.freeze_millis());
-        if due && self.freeze() {
+        if due && (!is_awaited && self.overlay.freeze_ahead(FREEZE_STEP_BYTES) || self.freeze()) {
             self.frozen_at = now;
         }
     }

@@ -60,6 +60,19 @@ fn a_large_batch_is_a_table_at_once_and_a_small_one_is_not() {
 }
 
 #[test]
+fn a_table_that_is_written_slowly_tells_how_far_it_is_and_is_not_seen_before_its_end() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (store, mut batch, shares) = (open(dir.path()), Batch::new(), Mutex::new(Vec::new()));
+    (0..4 * ROWS_PER_STEP).for_each(|row| batch.put(row.to_be_bytes().into(), Bytes::new()));
+    batch.set_applied(GroupId(1), Index(1));
+    let is_there = || store.get(&0_usize.to_be_bytes()).expect("reads").is_some();
+    let at = |share| shares.lock().expect("no panic").push((share, is_there()));
+    store.write_slowly(&[Arc::new(batch)], &at).expect("writes");
+    assert_eq!(*shares.lock().expect("no panic"), [0.0, 0.25, 0.5, 0.75].map(|at| (at, false)));
+    assert!(is_there());
+}
+
+#[test]
 fn the_newest_row_counts_whichever_way_it_came_and_after_a_start() {
     let dir = tempfile::tempdir().expect("a folder");
     let (chance, model) = (&mut Chance::seeded(2), &mut Model::new());
