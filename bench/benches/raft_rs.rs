@@ -6,7 +6,7 @@
 //! all turns are printed. `cargo bench -p eraft-bench --bench raft_rs`
 //!
 //! Allocations are counted without those that make a payload (ours are shared bytes, as they come from a
-//! socket; theirs are vectors). It fails if ours is less than twice as fast, or allocates per entry.
+//! socket; theirs are vectors). It fails if ours is less than three times as fast, or allocates per entry.
 
 mod ours {
     use bytes::Bytes;
@@ -262,7 +262,7 @@ fn median(mut numbers: Vec<f64>) -> f64 {
 }
 
 /// What we must be at least, times as fast.
-const FASTER_MIN: f64 = 2.0;
+const FASTER_MIN: f64 = 3.0;
 /// Allocations in one round of proposals, whatever its size, on all three replicas together.
 const ALLOCATIONS_MAX: f64 = 32.0;
 

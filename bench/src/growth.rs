@@ -15,6 +15,9 @@ use crate::system::{System, Work};
 
 const FEW: u64 = 100_000;
 const ROUNDS: usize = 3;
+/// Compaction rests until it is behind: in a shorter time it would cost nothing.
+const WARM_UP: Duration = Duration::from_secs(5);
+const TIME: Duration = Duration::from_secs(15);
 /// Each key is a hash of one field.
 const HSET: Op = Op::Words(&["HSET hash:# field $"]);
 /// For compaction to end.
@@ -75,7 +78,7 @@ async fn measure<const OPS: usize>(
     let small = filled(&programs, &works[1], fill, FEW).await?;
     let (mut shares, mut resident_bytes) = ([0.0; OPS], 0);
     for (op, share) in ops.into_iter().zip(&mut shares) {
-        let load = |keys| Load { warm_up: Duration::from_secs(2), ..Load::highest(op, 256, keys) };
+        let load = |keys| Load { warm_up: WARM_UP, time: TIME, ..Load::highest(op, 256, keys) };
         let mut rounds = Vec::new();
         for _ in 0..ROUNDS {
             large.wait_until_idle(LIMIT).await?;
