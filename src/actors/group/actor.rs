@@ -756,7 +756,7 @@ async fn build(seed: GroupSeed, generation: Generation) -> Result<Core, BuildErr
     if let Some(era) = recovered.left_behind {
         return Err(BuildError::LeftBehind(era, disk));
     }
-    let recovered = finish_install(&seed, generation, &opened, recovered).await?;
+    let mut recovered = finish_install(&seed, generation, &opened, recovered).await?;
     if opened.applied.index < recovered.base.index {
         // Its log starts behind its state: only a snapshot can help. It votes, and asks for one.
         tracing::warn!(
@@ -791,6 +791,7 @@ async fn build(seed: GroupSeed, generation: Generation) -> Result<Core, BuildErr
         let millis = u64::try_from(limits::LEASE.as_millis()).expect("a lease is short");
         config.lease = Some(raft::Lease { millis });
     }
+    let sizes = std::mem::take(&mut recovered.sizes);
     let restored = restored(recovered, opened.applied.index, opened.membership.clone());
     let (line, voters) = (Line::of(&restored), restored.membership.voters.clone());
     let mut raft =
@@ -800,7 +801,7 @@ async fn build(seed: GroupSeed, generation: Generation) -> Result<Core, BuildErr
         // is there is heard long before this.
         raft.set_election_timeout(limits::ELECTION_TICKS / 2);
     }
-    let driver = Driver::new(group, node, generation, seed.kind, raft, opened.applied);
+    let driver = Driver::new(group, node, generation, seed.kind, raft, opened.applied, &sizes);
     let intake = Intake::new(group, opened.newest_rows);
     Ok(Core { driver, line, voters, intake, opened, disk })
 }

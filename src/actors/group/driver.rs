@@ -118,7 +118,8 @@ struct Unsynced {
 }
 
 impl Driver {
-    /// A driver over a core that was just restored, whose state machine stands at `applied`.
+    /// A driver over a core that was just restored, whose state machine stands at `applied`, and whose log has
+    /// pieces of these `sizes`: last index and bytes.
     #[must_use]
     pub fn new(
         group: GroupId,
@@ -127,6 +128,7 @@ impl Driver {
         kind: PayloadKind,
         raft: Raft,
         applied: Applied,
+        sizes: &[(Index, u64)],
     ) -> Self {
         let status = raft.status();
         Self {
@@ -155,7 +157,7 @@ impl Driver {
             given: None,
             neighbours: Neighbours::new(group, node),
             ticked_at: None,
-            log: LogSpan::default(),
+            log: LogSpan::of(sizes),
             log_floor: LOG_FLOOR_BYTES,
             caretaker: Caretaker::default(),
             care_at: MonoMillis(0),
@@ -610,17 +612,20 @@ impl Driver {
         if active(Control::CompactBeforePersisted) {
             through = status.applied;
         }
+        let (must_go, known) =
+            (self.log.index_before(limits::LOG_KEPT_BYTES_MAX), self.memberships.known_from());
         if self.log_floor > 0 {
-            through = through.min(self.log.index_before(self.log_floor).unwrap_or_default());
+            let floor = self.log.index_before(self.log_floor).unwrap_or_default();
+            // A replica that is restarted often never gets a whole floor behind what is known.
+            through = through.min(if must_go.is_some() { floor.max(known) } else { floor });
         }
         if let Some(needed) =
             status.peers.iter().filter(|peer| peer.active).map(|p| p.matched).min()
         {
-            let must_go = self.log.index_before(limits::LOG_KEPT_BYTES_MAX).unwrap_or_default();
-            through = through.min(needed.max(must_go));
+            through = through.min(needed.max(must_go.unwrap_or_default()));
         }
         // A mark without the membership at its index would be worse than a longer log.
-        if through <= status.base || !self.memberships.knows(through) {
+        if through <= status.base || through < known {
             return;
         }
         let through = self.raft.compact(through);

@@ -15,6 +15,13 @@ pub(super) struct LogSpan {
 }
 
 impl LogSpan {
+    /// Of a log that has these pieces already.
+    pub(super) fn of(sizes: &[(Index, u64)]) -> Self {
+        let mut span = Self::default();
+        sizes.iter().for_each(|&(last, bytes)| span.push(last, bytes));
+        span
+    }
+
     pub(super) fn push(&mut self, index: Index, bytes: u64) {
         self.bytes += bytes;
         match self.pieces.back_mut() {

@@ -36,10 +36,10 @@ impl Memberships {
         self.0.front().filter(|first| first.0 <= index).map(|first| first.1.clone())
     }
 
-    /// Whether the one in force at `index` is known.
+    /// The first index at which the one in force is known.
     #[must_use]
-    pub(super) fn knows(&self, index: Index) -> bool {
-        self.0.front().is_some_and(|first| first.0 <= index)
+    pub(super) fn known_from(&self) -> Index {
+        self.0.front().expect("the last one stays").0
     }
 }
 
@@ -54,11 +54,11 @@ mod tests {
         let mut memberships = Memberships::new(Index(5), of(1));
         memberships.push(Index(7), of(2));
         memberships.push(Index(9), of(3));
-        assert!(!memberships.knows(Index(4)) && memberships.knows(Index(5)));
+        assert_eq!(memberships.known_from(), Index(5));
         assert_eq!(memberships.cut(Index(4)), None);
         assert_eq!(memberships.cut(Index(6)), Some(of(1)));
         assert_eq!(memberships.cut(Index(8)), Some(of(2)));
-        assert!(!memberships.knows(Index(6)), "the past is forgotten");
+        assert!(memberships.known_from() > Index(6), "the past is forgotten");
         assert_eq!(memberships.cut(Index(20)), Some(of(3)));
         memberships.restart(Index(30), of(4));
         assert_eq!(memberships.cut(Index(29)), None);

@@ -35,7 +35,7 @@ impl Trio {
             config.eager_commit = false;
             let raft = Raft::new(config, Restored::newborn([ONE, TWO, THREE])).unwrap();
             let applied = Applied::through(LIFE, Index(0));
-            Driver::new(GROUP, node, LIFE, PayloadKind::Keys, raft, applied)
+            Driver::new(GROUP, node, LIFE, PayloadKind::Keys, raft, applied, &[])
         };
         let mut trio = Self {
             drivers: [ONE, TWO, THREE].map(driver).into(),

@@ -5,7 +5,7 @@ use super::driver::Driver;
 use super::event::{Applied, ApplyItem, Effects, Event, Leaver, Now, Proposed, ReplyTo};
 use super::payload::PayloadKind;
 use crate::actors::liveness::{Health, PeerHealth};
-use crate::ids::{Generation, GroupId, Incarnation, Index, NodeId};
+use crate::ids::{Generation, GroupId, Incarnation, Index, NodeId, Term};
 use crate::kv::migration::{Handoff, MoveId, MoveRecord};
 use crate::kv::{Command, Condition, Expiry};
 use crate::limits;
@@ -63,7 +63,7 @@ impl Bench {
         let restored = Restored { membership, ..Restored::newborn([]) };
         let raft = Raft::new(config, restored).unwrap();
         let applied = Applied::through(LIFE, Index(0));
-        let driver = Driver::new(GROUP, ME, LIFE, PayloadKind::Keys, raft, applied);
+        let driver = Driver::new(GROUP, ME, LIFE, PayloadKind::Keys, raft, applied, &[]);
         let mut bench = Self {
             driver,
             now: 0,
@@ -188,6 +188,23 @@ fn a_leader_keeps_log_for_a_follower_that_is_away() {
     bench.driver.set_log_floor(0);
     bench.handle(Event::StatePersisted(bench.applied));
     assert_eq!(bench.compacted, Some(bench.applied));
+}
+
+/// Else the log of a node that is restarted often would grow for ever.
+#[test]
+fn a_log_that_is_too_long_is_cut_where_its_replica_began() {
+    let cut = |last| {
+        let (mut bench, mut restored) = (Bench::new(), Restored::newborn([ME, FRIEND]));
+        (restored.terms, restored.last, restored.applied) = (vec![(Index(1), Term(1))], last, last);
+        (restored.hard_state.term, restored.hard_state.commit) = (Term(1), last);
+        let raft = Raft::new(raft::Config::new(ME, 7), restored).unwrap();
+        let sizes: Vec<_> = (1..=last.0).map(|index| (Index(index), 2 << 20)).collect();
+        let applied = Applied::through(LIFE, last);
+        bench.driver = Driver::new(GROUP, ME, LIFE, PayloadKind::Keys, raft, applied, &sizes);
+        bench.handle(Event::StatePersisted(last));
+        bench.compacted
+    };
+    assert_eq!([Index(128), Index(129)].map(cut), [None, Some(Index(129))], "of 2 MiB each");
 }
 
 #[test]

@@ -124,6 +124,7 @@ impl<D: Disk> LogReader<D> {
                 left_behind: log.left_behind,
                 base: log.base.clone(),
                 terms: log.terms(),
+                sizes: log.extents.iter().map(|it| (it.last, it.place.length.into())).collect(),
                 last: log.last(),
                 tail: Vec::new(),
             };

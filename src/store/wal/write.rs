@@ -150,6 +150,8 @@ pub struct RecoveredGroup {
     pub base: SnapshotMeta,
     /// The terms of the whole log from `base.index + 1` on, as runs: first index and term of each.
     pub terms: Vec<(Index, Term)>,
+    /// The same log in pieces: last index and bytes of each.
+    pub sizes: Vec<(Index, u64)>,
     /// The last index; `base.index` if there are no entries.
     pub last: Index,
     /// The newest entries, contiguous up to `last`: all, or as many as `LOG_TAIL_BYTES_MAX` takes; more if

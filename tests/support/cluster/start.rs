@@ -280,11 +280,12 @@ impl Machinery {
         let seed = self.seed ^ u64::from(group.0);
         let config =
             Config { id: node, seed, disk: Some(disk), observer, ..self.shape.config.clone() };
+        let sizes = std::mem::take(&mut recovered.sizes);
         let restored = restored(recovered, applied, opened.membership);
         let raft = Raft::new(config, restored).map_err(|error| wrong(error.to_string()))?;
         let kind = PayloadKind::Keys;
         let generation = self.generation_of(group);
-        let mut driver = Driver::new(group, node, generation, kind, raft, opened.applied);
+        let mut driver = Driver::new(group, node, generation, kind, raft, opened.applied, &sizes);
         driver.set_log_floor(self.shape.log_floor);
         driver.set_level(eraft::shard::LEVEL_NEWEST);
         self.intakes.insert(group, Intake::new(group, opened.newest_rows));

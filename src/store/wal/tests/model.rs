@@ -117,8 +117,16 @@ impl Model {
         for (group, found) in &recovered.groups {
             let again = log.recover_group(*group, Index(0)).expect("reads").expect("is there");
             assert_eq!(&again, found);
-            let RecoveredGroup { hard_state, identity, left_behind, base, terms, last, tail } =
-                found.clone();
+            let RecoveredGroup {
+                hard_state,
+                identity,
+                left_behind,
+                base,
+                terms,
+                sizes,
+                last,
+                tail,
+            } = found.clone();
             assert_eq!((identity, left_behind), (None, None), "nobody wrote one");
             let mut entries: Vec<Entry> = Vec::new();
             while base.index.0 + (entries.len() as u64) < last.0 {
@@ -137,6 +145,9 @@ impl Model {
                 }
             }
             assert_eq!(terms, runs);
+            let bytes = entries.iter().map(|entry| entry.data.len() as u64).sum();
+            assert!(sizes.iter().map(|size| size.1).sum::<u64>() >= bytes && sizes.is_sorted());
+            assert_eq!(sizes.last().map(|size| size.0), entries.last().map(|entry| entry.index));
             model.groups.insert(*group, ModelGroup { hard_state, base, entries });
         }
         model
