@@ -27,7 +27,8 @@ use std::sync::Arc;
 /// Rows wait this long for others, milliseconds, before they are written to the store: they are in the
 /// log already, and rows written again meanwhile are written once.
 const FREEZE_MILLIS: u64 = 500;
-/// The same while many are written. The GC worker's persist comes sooner: with both, every other batch is small.
+/// The same while many are written. Longer than between the GC worker's persists, which freeze too: else every
+/// other batch would be small.
 const FREEZE_BUSY_MILLIS: u64 = 5_000;
 /// So many bytes of a freeze are done at a time: commands wait meanwhile.
 const FREEZE_STEP_BYTES: usize = 512 * 1024;

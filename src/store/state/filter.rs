@@ -7,9 +7,8 @@
 //! While tables of the last level are rewritten by themselves, rows that something newer above has
 //! replaced go too ([`Shadow`]). There is nothing below them that could come to light.
 //!
-//! The filter sees every row that is written, so it also ends a compaction that takes the room which
-//! others need, or that the store cannot wait for any more, and keeps it to its pace
-//! ([`Brake`]).
+//! The filter sees every row that is written but tombstones. So it also keeps a compaction to its pace, and
+//! ends one that takes the room which others need, or that the store cannot wait for any more ([`Brake`]).
 
 use super::pace::{Pace, worked};
 use super::shadow::Shadow;

@@ -56,7 +56,7 @@ const SHORT_BYTES: u64 = 4 * limits::DISK_LOW_BYTES;
 const MEMTABLE_PARTS_IN_NEED: u64 = 8;
 /// Between two looks at whether the disk has room again.
 const DISK_POLL: Duration = Duration::from_millis(100);
-/// A table may wait after each so many rows: less than a millisecond of work.
+/// A table may wait after each so many rows: of small ones, less than a millisecond of work.
 const ROWS_PER_STEP: usize = 256;
 /// The shredder may keep one file for so many open tables: descriptors are shared out by those.
 const OPEN_TABLES_PER_KEPT: usize = 16;

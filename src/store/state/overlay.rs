@@ -2,7 +2,7 @@
 //!
 //! An apply thread owns it and sees through it what all applied entries have written, however far
 //! behind the state thread is. A row is changed in the row cache, however often; a freeze copies what
-//! was changed into a batch:
+//! was changed into a batch, a large one in steps (`freezing.rs`):
 //!
 //! ```text
 //! row cache, with the active rows ──freeze──► frozen batches (on their way) ──written──► store

@@ -107,7 +107,7 @@ struct Worker {
     queue: Arc<Queue>,
     /// Applied indices of batches written since the last sync. Bounded by the groups of the node.
     unpersisted: BTreeMap<GroupId, Index>,
-    /// When the last write of applied rows did.
+    /// When the last write of applied rows began.
     began: Instant,
 }
 
