@@ -12,11 +12,12 @@ mod ours {
     use bytes::Bytes;
     use eraft::ids::{Index, NodeId};
     use eraft::raft::storage::{MemoryStorage, Storage};
-    use eraft::raft::{Config, Message, Raft};
+    use eraft::raft::{Config, Message, Raft, Ready};
     use std::collections::VecDeque;
 
     struct Replica {
         raft: Raft,
+        ready: Ready,
         disk: MemoryStorage,
         applied: u64,
     }
@@ -33,7 +34,7 @@ mod ours {
                 let disk = MemoryStorage::newborn(ids);
                 let restored = disk.restore().expect("memory can be read");
                 let raft = Raft::new(Config::new(id, id.0.into()), restored).expect("a newborn");
-                Replica { raft, disk, applied: 0 }
+                Replica { raft, ready: Ready::default(), disk, applied: 0 }
             });
             let mut cluster = Self { replicas: replicas.into(), wire: VecDeque::new() };
             cluster.replicas[0].raft.campaign();
@@ -85,14 +86,15 @@ mod ours {
             let mut moved = false;
             while self.raft.has_ready() {
                 moved = true;
-                let ready = self.raft.ready();
+                let ready = &mut self.ready;
+                self.raft.ready_into(ready);
                 let needs_persist = ready.needs_persist();
-                wire.extend(ready.messages);
+                wire.extend(ready.messages.drain(..));
                 let (restart, hard) = (ready.restart.as_ref(), ready.hard_state.as_ref());
                 self.disk.write(restart, hard, &ready.entries).expect("memory takes it");
                 if needs_persist {
                     self.raft.persisted(ready.number);
-                    wire.extend(ready.after_persist);
+                    wire.extend(ready.after_persist.drain(..));
                 }
                 if let Some(last) = ready.committed.last() {
                     self.applied +=

@@ -91,31 +91,34 @@ impl Apply {
     }
 
     /// Whether the next Ready would carry a page.
+    #[inline]
     pub(super) fn has_page(&self, log: &Log, config: &Config) -> bool {
         self.wants_page(log, config)
             && (!self.staged.is_empty() || self.handed.next() >= log.tail_first())
     }
 
-    /// The next page; empty if there is none.
-    pub(super) fn take_page(&mut self, log: &Log, config: &Config) -> Vec<Entry> {
+    /// Makes `page` the next one; empty if there is none.
+    #[inline]
+    pub(super) fn take_page(&mut self, log: &Log, config: &Config, page: &mut Vec<Entry>) {
+        page.clear();
         if !self.has_page(log, config) {
-            return Vec::new();
+            return;
         }
-        let page = if self.staged.is_empty() {
-            log.slice(self.handed.next(), log.appliable(), config.apply_bytes_max)
+        if self.staged.is_empty() {
+            log.slice_into(self.handed.next(), log.appliable(), config.apply_bytes_max, page);
         } else {
-            std::mem::take(&mut self.staged)
-        };
+            *page = std::mem::take(&mut self.staged);
+        }
         if let Some(last) = page.last() {
             let bytes = page.iter().map(Entry::cost).sum();
             self.handed = last.index;
             self.pages.push_back((last.index, bytes));
             self.bytes += bytes;
         }
-        page
     }
 
     /// Whether the next page is to be read from disk, and nobody was asked yet.
+    #[inline]
     pub(super) fn wants_fetch(&self, log: &Log, config: &Config) -> bool {
         self.reading == Reading::No
             && self.staged.is_empty()
@@ -193,7 +196,10 @@ mod tests {
         Log::new(terms.expect("a log"), tail, Index(commit), 1 << 20)
     }
 
-    fn indexes(page: &[Entry]) -> Vec<u64> {
+    /// The indexes of the next page.
+    fn take(apply: &mut Apply, log: &Log) -> Vec<u64> {
+        let mut page = vec![entry(99)];
+        apply.take_page(log, &config(), &mut page);
         page.iter().map(|entry| entry.index.0).collect()
     }
 
@@ -201,13 +207,13 @@ mod tests {
     fn pages_are_capped_and_wait_for_the_state_machine() {
         let (config, log) = (config(), log(1, 9, 8));
         let mut apply = Apply::new(Index(0));
-        assert_eq!(indexes(&apply.take_page(&log, &config)), [1, 2]);
-        assert_eq!(indexes(&apply.take_page(&log, &config)), [3, 4]);
+        assert_eq!(take(&mut apply, &log), [1, 2]);
+        assert_eq!(take(&mut apply, &log), [3, 4]);
         assert!(!apply.has_page(&log, &config), "400 bytes are on their way");
         apply.applied(Index(2));
-        assert_eq!(indexes(&apply.take_page(&log, &config)), [5, 6]);
+        assert_eq!(take(&mut apply, &log), [5, 6]);
         apply.applied(Index(6));
-        assert_eq!(indexes(&apply.take_page(&log, &config)), [7, 8]);
+        assert_eq!(take(&mut apply, &log), [7, 8]);
         assert!(!apply.has_page(&log, &config), "9 is not committed");
     }
 
@@ -218,10 +224,10 @@ mod tests {
         log.push(entry(2));
         log.commit_to(Index(2));
         assert!(!apply.has_page(&log, &config));
-        log.hand_out();
+        log.hand_out(&mut Vec::new());
         log.writing(ReadyNumber(1), true, None);
         log.persisted(ReadyNumber(1));
-        assert_eq!(indexes(&apply.take_page(&log, &config)), [2]);
+        assert_eq!(take(&mut apply, &log), [2]);
     }
 
     #[test]
@@ -237,6 +243,6 @@ mod tests {
         assert!(apply.wants_fetch(&log, &config));
         apply.asked();
         apply.fetched(vec![entry(3), entry(4), entry(5), entry(6), entry(7)], log.appliable());
-        assert_eq!(indexes(&apply.take_page(&log, &config)), [3, 4, 5, 6], "7 is not committed");
+        assert_eq!(take(&mut apply, &log), [3, 4, 5, 6], "7 is not committed");
     }
 }

@@ -169,11 +169,11 @@ impl Log {
         self.handed < self.last_index()
     }
 
-    /// Entries to be written, all that were not handed out yet.
-    pub(super) fn hand_out(&mut self) -> Vec<Entry> {
-        let entries = self.slice(self.handed.next(), self.last_index(), usize::MAX);
+    /// Makes `entries` those to be written: all that were not handed out yet.
+    pub(super) fn hand_out(&mut self, entries: &mut Vec<Entry>) {
+        entries.clear();
+        self.slice_into(self.handed.next(), self.last_index(), usize::MAX, entries);
         self.handed = self.last_index();
-        entries
     }
 
     /// Ready `number` was handed out; `wrote` says whether with entries.
@@ -200,24 +200,32 @@ impl Log {
 
     /// Entries `from..=through` up to `bytes_max` in all, but at least one; all must be in memory.
     pub(super) fn slice(&self, from: Index, through: Index, bytes_max: usize) -> Vec<Entry> {
+        let mut entries = Vec::new();
+        self.slice_into(from, through, bytes_max, &mut entries);
+        entries
+    }
+
+    /// Adds the same to `entries`.
+    #[inline]
+    pub(super) fn slice_into(
+        &self,
+        from: Index,
+        through: Index,
+        bytes_max: usize,
+        entries: &mut Vec<Entry>,
+    ) {
         if from > through {
-            return Vec::new();
+            return;
         }
         let first = self.tail_first();
         assert!(from >= first && through <= self.last_index(), "only the tail is in memory");
-        let start = position(from, first);
-        let wanted = position(through, first) + 1 - start;
-        let mut bytes = 0usize;
-        let count = self
-            .tail
-            .range(start..start + wanted)
-            .take_while(|entry| {
-                let fits = bytes == 0 || bytes.saturating_add(entry.cost()) <= bytes_max;
-                bytes += entry.cost();
-                fits
-            })
-            .count();
-        self.tail.range(start..start + count).cloned().collect()
+        let (start, mut bytes) = (position(from, first), 0usize);
+        let fits = |at: &usize| {
+            bytes = bytes.saturating_add(self.tail[*at].cost());
+            *at == start || bytes <= bytes_max
+        };
+        let count = (start..=position(through, first)).take_while(fits).count();
+        entries.extend((start..start + count).map(|at| self.tail[at].clone()));
     }
 
     /// Drops the oldest entries from memory while there are too many bytes of them: those that are

@@ -18,7 +18,8 @@ fn log(entries: u64) -> Log {
 }
 
 fn write(log: &mut Log, number: u64) -> Vec<u64> {
-    let entries = log.hand_out();
+    let mut entries = Vec::new();
+    log.hand_out(&mut entries);
     log.writing(ReadyNumber(number), !entries.is_empty(), None);
     entries.iter().map(|entry| entry.index.0).collect()
 }

@@ -12,7 +12,7 @@
 //!    wrong about something: count it, drop the message, go on. Messages may be lost, repeated and
 //!    reordered; they must not be altered, nor their sender be forged.
 //! 3. **Ask for work.** After any of these calls, and after 5 to 9, take [`Raft::ready`] while
-//!    [`Raft::has_ready`]. It is a promise to do all that it says:
+//!    [`Raft::has_ready`] ([`Raft::ready_into`] allocates less). It is a promise to do all that it says:
 //! 4. **Send** `messages` at once, `after_persist` only when this Ready and all before it are durable.
 //!    Sending is best effort.
 //! 5. **Persist** in order: `restart`, then `hard_state` and `entries`, synced if `must_sync`; then call

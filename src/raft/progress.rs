@@ -186,6 +186,7 @@ impl Progress {
 
     /// What is to be done for it now, if anything. A probe goes out when there is a reason for one,
     /// not just because entries wait; a stream goes on as long as its window is open.
+    #[inline]
     pub(super) fn step(&self, log: &Log, config: &Config, news: News) -> Option<Step> {
         if self.is_paused() || self.fetching.is_some() {
             return None;

@@ -106,22 +106,41 @@ impl Outbox {
             && self.fetches.is_empty()
     }
 
+    /// Changes lists with a Ready that was carried out.
+    #[inline]
+    fn hand_out(&mut self, ready: &mut Ready) {
+        fn exchange<T>(collected: &mut Vec<T>, used: &mut Vec<T>) {
+            used.clear();
+            if !collected.is_empty() {
+                std::mem::swap(collected, used);
+            }
+        }
+        ready.restart = self.restart.take();
+        exchange(&mut self.messages, &mut ready.messages);
+        exchange(&mut self.after_persist, &mut ready.after_persist);
+        exchange(&mut self.read_states, &mut ready.read_states);
+        exchange(&mut self.reads_lost, &mut ready.reads_lost);
+        exchange(&mut self.snapshots, &mut ready.snapshots);
+        exchange(&mut self.fetches, &mut ready.fetches);
+    }
+
     pub(super) fn fetch(&mut self, to: NodeId, from_index: Index, bytes_max: usize) {
         self.fetches.push(Fetch { to, from_index, bytes_max });
     }
 
-    /// An acknowledgement; it stands for earlier ones to the same leader that still wait.
-    fn acknowledge(&mut self, mut message: Message) {
+    /// Lets an acknowledgement that still waits stand for this later one as well, if both go the same way.
+    #[inline]
+    fn joins(&mut self, to: NodeId, term: Term, body: &mut MessageBody) -> bool {
         if let Some(last) = self.after_persist.last_mut()
-            && (last.to, last.term) == (message.to, message.term)
+            && (last.to, last.term) == (to, term)
             && let Some((way, old)) = acknowledged(&mut last.body)
-            && let Some((same, new)) = acknowledged(&mut message.body)
+            && let Some((same, new)) = acknowledged(body)
             && way == same
         {
             *old = (*old).max(*new);
-        } else {
-            self.after_persist.push(message);
+            return true;
         }
+        false
     }
 }
 
@@ -148,9 +167,12 @@ impl Raft {
     }
 
     /// Sends what may leave only when everything before it is durable.
-    pub(super) fn send_after_persist(&mut self, to: NodeId, body: MessageBody) {
-        let message = Message { from: self.config.id, to, term: self.term, body };
-        self.outbox.acknowledge(message);
+    #[inline]
+    pub(super) fn send_after_persist(&mut self, to: NodeId, mut body: MessageBody) {
+        let (from, term) = (self.config.id, self.term);
+        if !self.outbox.joins(to, term, &mut body) {
+            self.outbox.after_persist.push(Message { from, to, term, body });
+        }
     }
 
     /// Whether [`Raft::ready`] would carry anything.
@@ -168,46 +190,43 @@ impl Raft {
 
     /// What the caller has to do next. Taking it is a promise to do it.
     pub fn ready(&mut self) -> Ready {
+        let mut ready = Ready::default();
+        self.ready_into(&mut ready);
+        ready
+    }
+
+    /// The same, in place of an earlier Ready, whose lists are used again: a caller that drains them, and does not
+    /// take them away, saves most allocations. What was left in them is dropped.
+    pub fn ready_into(&mut self, ready: &mut Ready) {
         self.start_round();
         self.replicate();
         self.fetch_for_apply();
         self.ready_number.0 += 1;
-        let number = self.ready_number;
+        ready.number = self.ready_number;
 
-        let entries = self.log.hand_out();
+        self.log.hand_out(&mut ready.entries);
+        let appends = !ready.entries.is_empty();
         let vote = self.vote_changed().then_some((self.term, self.vote));
         let marks = self.has_to_mark_commit();
         self.marks_commit = false;
-        let hard_state = self.hand_out_hard_state(marks || !entries.is_empty());
-        let outbox = std::mem::take(&mut self.outbox);
-        let must_sync = marks || !entries.is_empty() || vote.is_some() || outbox.restart.is_some();
-        let (mut messages, mut after_persist) = (outbox.messages, outbox.after_persist);
-        if !must_sync && self.log.is_quiet() {
+        ready.hard_state = self.hand_out_hard_state(marks || appends);
+        self.outbox.hand_out(ready);
+        ready.must_sync = marks || appends || vote.is_some() || ready.restart.is_some();
+        if !ready.must_sync && self.log.is_quiet() {
             // Everything is durable already: nothing has to wait.
-            messages.append(&mut after_persist);
-        } else if must_sync || !after_persist.is_empty() {
-            self.log.writing(number, !entries.is_empty(), vote);
+            if ready.messages.is_empty() {
+                std::mem::swap(&mut ready.messages, &mut ready.after_persist);
+            } else {
+                ready.messages.append(&mut ready.after_persist);
+            }
+        } else if ready.needs_persist() {
+            self.log.writing(ready.number, appends, vote);
         }
 
-        let committed = self.apply.take_page(&self.log, &self.config);
+        self.apply.take_page(&self.log, &self.config, &mut ready.committed);
         self.log.evict(self.apply.handed_index());
-        let soft = Some(self.soft_state()).filter(|soft| *soft != self.soft_handed);
+        ready.soft = Some(self.soft_state()).filter(|soft| *soft != self.soft_handed);
         self.soft_handed = self.soft_state();
-        Ready {
-            number,
-            restart: outbox.restart,
-            hard_state,
-            entries,
-            must_sync,
-            messages,
-            after_persist,
-            committed,
-            read_states: outbox.read_states,
-            reads_lost: outbox.reads_lost,
-            snapshots: outbox.snapshots,
-            fetches: outbox.fetches,
-            soft,
-        }
     }
 
     pub(super) fn soft_state(&self) -> SoftState {

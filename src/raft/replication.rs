@@ -123,7 +123,9 @@ impl Raft {
             }
             // Index 0 is the answer to a leader of an older term, not to this one.
             None if index > Index(0) && peer.accepted(index, self.log.base_index()) => {
-                self.leader_commit();
+                if index > self.log.commit() {
+                    self.leader_commit();
+                }
                 self.tell_commit(from);
                 self.finish_transfer(from);
             }

@@ -68,6 +68,8 @@ pub struct Driver {
     generation: Generation,
     kind: PayloadKind,
     raft: Raft,
+    /// The last one, which was carried out: its lists are used again.
+    ready: Ready,
     lead: Lead,
     clock: StampClock,
     /// Units that wait to be put into an entry.
@@ -139,6 +141,7 @@ impl Driver {
             lead: Lead { group, role: status.role, leader: status.leader, term: status.term },
             memberships: Memberships::new(applied.index.max(status.base), status.membership),
             raft,
+            ready: Ready::default(),
             clock: StampClock::new(applied.time),
             queued: VecDeque::new(),
             proposals: Proposals::default(),
@@ -675,6 +678,7 @@ impl Driver {
 
     /// Ends a turn: units into entries, reads to the core, and the core's wishes carried out.
     fn turn(&mut self, now: Now, out: &mut Effects) {
+        let mut ready = std::mem::take(&mut self.ready);
         loop {
             self.pass_on(now.mono);
             self.expire_due(now);
@@ -683,9 +687,10 @@ impl Driver {
             if !self.raft.has_ready() {
                 break;
             }
-            let ready = self.raft.ready();
-            self.carry_out(ready, now.mono, out);
+            self.raft.ready_into(&mut ready);
+            self.carry_out(&mut ready, now.mono, out);
         }
+        self.ready = ready;
         let reads = self.reads.take_ready(self.handed_over);
         if !reads.is_empty() {
             let clock = self.time(now).unwrap_or_default();
@@ -855,7 +860,7 @@ impl Driver {
         true
     }
 
-    fn carry_out(&mut self, mut ready: Ready, now: MonoMillis, out: &mut Effects) {
+    fn carry_out(&mut self, ready: &mut Ready, now: MonoMillis, out: &mut Effects) {
         if let Some(soft) = ready.soft {
             self.lead_changed(
                 Lead { group: self.group, role: soft.role, leader: soft.leader, term: soft.term },
@@ -881,7 +886,7 @@ impl Driver {
             });
         }
         if needs_persist {
-            let (number, messages) = (ready.number, ready.after_persist);
+            let (number, messages) = (ready.number, std::mem::take(&mut ready.after_persist));
             self.unsynced.push_back(Unsynced { number, writes, messages });
             let is_durable = !writes && self.unsynced.len() == 1;
             let is_durable = is_durable || active(Control::AcknowledgeBeforeSync);
@@ -889,11 +894,11 @@ impl Driver {
                 self.persisted(number, out);
             }
         }
-        self.hand_over(ready.committed, out);
-        for state in ready.read_states {
+        self.hand_over(&mut ready.committed, out);
+        for state in ready.read_states.drain(..) {
             self.confirmed(state, out);
         }
-        for context in ready.reads_lost {
+        for context in ready.reads_lost.drain(..) {
             if context == FRESHNESS {
                 self.freshness.lost();
                 continue;
@@ -906,12 +911,12 @@ impl Driver {
         out.fetches.append(&mut ready.fetches);
     }
 
-    fn hand_over(&mut self, committed: Vec<crate::raft::Entry>, out: &mut Effects) {
+    fn hand_over(&mut self, committed: &mut Vec<crate::raft::Entry>, out: &mut Effects) {
         if committed.is_empty() {
             return;
         }
         let mut entries = Vec::with_capacity(committed.len());
-        for entry in committed {
+        for entry in committed.drain(..) {
             assert_eq!(
                 entry.index,
                 self.handed_over.next(),
