@@ -1,0 +1,109 @@
+//! What a leader does for its group: it passes the lead on, changes the membership, and lets replicas go.
+
+use super::Driver;
+use crate::actors::group::caretaker::Care;
+use crate::actors::group::event::{Effects, Leaver, Now};
+use crate::actors::group::freshness::FRESHNESS;
+use crate::actors::group::passing::{Next, Passing, could_lead};
+use crate::ids::NodeId;
+use crate::limits;
+use crate::raft::{ReadContext, ReadState, Role};
+use crate::time::MonoMillis;
+
+/// Between two looks of the caretaker, milliseconds, unless something happens that concerns it.
+const CARE_MILLIS: u64 = 100;
+/// Reads that ask for somebody who wants to go; clients' reads are numbered from 1.
+const LEAVING: u64 = 1 << 63;
+
+impl Driver {
+    /// Begins to hand the lead over, unless the heir is silent or behind: units would wait for nothing. Who
+    /// wants it asks again.
+    pub(super) fn transfer(&mut self, to: NodeId, now: MonoMillis) {
+        if self.lead.role == Role::Leader
+            && !self.passing.holds()
+            && could_lead(&self.raft.status(), to)
+        {
+            self.passing = Passing::Finishing { to, since: now };
+        }
+    }
+
+    /// The next step of a lead on its way.
+    pub(super) fn pass_on(&mut self, now: MonoMillis) {
+        if !self.passing.holds() {
+            // The core gives up the lead by itself when the disk here is slow.
+            if self.raft.transfer_target().is_some() {
+                self.passing = Passing::Offered { since: now };
+            }
+            return;
+        }
+        match self.passing.next(&self.raft.status(), self.reads.are_asked(), now) {
+            Next::Wait => {}
+            Next::Offer(to) => {
+                // Refused when it makes no sense (no voter any more): then nothing changes.
+                let offered = self.raft.transfer_leader(to).is_ok();
+                self.passing = if offered { Passing::Offered { since: now } } else { Passing::No };
+            }
+            Next::LeadOn => {
+                self.raft.abort_transfer();
+                self.passing = Passing::No;
+            }
+        }
+    }
+
+    /// As the leader: one step towards what the config table wishes.
+    pub(super) fn care(&mut self, now: Now) {
+        if self.lead.role != Role::Leader || self.stopping || self.passing.holds() {
+            self.caring = false;
+            return;
+        }
+        if now.mono < self.care_at {
+            return;
+        }
+        self.care_at = MonoMillis(now.mono.0.saturating_add(CARE_MILLIS));
+        let care = self.caretaker.step(&self.raft.status(), now.mono);
+        self.caring = care != Care::Rest;
+        if self.caring {
+            self.raft.wake();
+        }
+        match care {
+            Care::Rest | Care::Wait => {}
+            // Refused while another is under way: it is decided anew at the next look.
+            Care::Change(change) => drop(self.raft.propose_change(&change)),
+            Care::HandOver(to) => self.transfer(to, now.mono),
+        }
+    }
+
+    /// A replica asks to be let go. Whether the membership here is the newest that is committed, a majority
+    /// has to say.
+    pub(super) fn let_go(&mut self, leaver: Leaver) {
+        if self.lead.role != Role::Leader
+            || self.raft.membership().holds(leaver.node, leaver.disk)
+            || self.leaving.len() >= limits::MEMBERS_MAX
+        {
+            return;
+        }
+        self.last_leaving += 1;
+        let context = ReadContext(LEAVING | self.last_leaving);
+        self.raft.wake();
+        if self.raft.read_index(context).is_ok() {
+            self.leaving.insert(context, leaver);
+        }
+    }
+
+    pub(super) fn confirmed(&mut self, state: ReadState, out: &mut Effects) {
+        if state.context == FRESHNESS {
+            self.freshness.answered(state.index);
+            return;
+        }
+        match self.leaving.remove(&state.context) {
+            // What is not handed over yet may have let it in again. It asks once more.
+            Some(leaver) => {
+                let is_out = !self.raft.membership().holds(leaver.node, leaver.disk);
+                if is_out && state.index <= self.handed_over {
+                    out.farewells.push(leaver);
+                }
+            }
+            None => self.reads.confirm(state),
+        }
+    }
+}

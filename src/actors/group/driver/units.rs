@@ -1,0 +1,251 @@
+//! Units from when they come until they are in an entry, or their reads are asked for.
+
+use super::Driver;
+use crate::actors::group::clock::APART_MILLIS;
+use crate::actors::group::deadlines;
+use crate::actors::group::event::{ApplyItem, ConfirmedRead, Effects, Now, ReplyTo, Route};
+use crate::actors::group::payload::{Payload, speaks};
+use crate::ids::Index;
+use crate::limits;
+use crate::net::message::{Answer, Hold, Outcome, Refusal, Unit, Work};
+use crate::raft::{ProposeError, Role};
+use crate::time::{MonoMillis, UnixMillis};
+use std::collections::VecDeque;
+
+/// While so many entries of this leader are not committed yet, further units wait to be put into one
+/// entry together, until there are enough for a full one or one is urgent (RFC 896, Nagle, with entries for
+/// segments).
+/// That wait is what makes batches; there are no timers.
+const ENTRIES_IN_FLIGHT: usize = 2;
+/// So many units are worth an entry however many are in flight.
+const FULL_ENTRY_UNITS: usize = 64;
+/// What an entry takes besides its commands, bytes: more than its header.
+const ENTRY_SLACK_BYTES: usize = 1024;
+
+impl Driver {
+    pub(super) fn take(
+        &mut self,
+        from: ReplyTo,
+        units: Vec<Unit>,
+        now: MonoMillis,
+        out: &mut Effects,
+    ) {
+        let waiting = self.queued.len() + self.proposals.units() + self.reads.units();
+        let room = limits::GROUP_REQUESTS_MAX.saturating_sub(waiting);
+        for (position, mut unit) in units.into_iter().enumerate() {
+            let is_hold = matches!(unit.work, Work::Hold(_));
+            // A write is not an observer's business, and neither is what it cannot answer soon.
+            let is_here = self.lead.role == Role::Leader
+                || self.passing.is_between()
+                || (unit.work.is_read() && !is_hold && self.raft.can_observe());
+            let refusal = if !is_here {
+                Some(Refusal::NotLeader(self.lead.leader.filter(|leader| *leader != self.node)))
+            } else if self.stopping {
+                Some(Refusal::Stopping)
+            } else if position >= room {
+                Some(Refusal::Busy)
+            } else if !speaks(self.kind, &unit.work) {
+                Some(Refusal::NoReplica)
+            } else if unit.work.bytes() + ENTRY_SLACK_BYTES > limits::ENTRY_BYTES_MAX {
+                Some(Refusal::TooLarge)
+            } else {
+                None
+            };
+            if let Some(refusal) = refusal {
+                refuse(from, &unit, refusal, out);
+            } else if unit.work.is_read() {
+                if let Work::Hold(hold) = &mut unit.work {
+                    self.hold(hold, now);
+                }
+                self.reads.gather(ConfirmedRead { to: from, unit: unit.id, work: unit.work });
+            } else if self.disk_low && self.kind.grows(&unit.work) {
+                refuse(from, &unit, Refusal::DiskLow, out);
+            } else {
+                self.queued.push_back((from, unit));
+            }
+        }
+    }
+
+    /// The replica is given up: tells every unit that waits here what is known of it. The driver must
+    /// not be used any more.
+    pub fn abandon(&mut self, answers: &mut Vec<(ReplyTo, Answer)>) {
+        // A unit that was not proposed is in no log, and a read changes nothing.
+        let not_done =
+            |unit: &Unit| Answer { unit: unit.id, outcome: Outcome::NotDone(Refusal::NoReplica) };
+        answers.extend(self.queued.drain(..).map(|(to, unit)| (to, not_done(&unit))));
+        self.reads.abandon(Refusal::NoReplica, answers);
+        self.proposals.abandon(answers);
+    }
+
+    /// A key whose time has come is expired by an entry, so that it never comes back. What is left of removed
+    /// collections goes likewise.
+    pub(super) fn expire_due(&mut self, now: Now) {
+        let due = self.next_due;
+        let tidies = self.tidying.is_due(now.mono, self.disk_low);
+        let wants_entry = |time| tidies || due.is_some_and(|due| time >= due);
+        if self.due_entry.is_some()
+            || self.lead.role != Role::Leader
+            || self.passing.holds()
+            || !self.time(now).is_some_and(wants_entry)
+        {
+            return;
+        }
+        let stamped = self.clock.stamp(now.median, now.mono);
+        let Some(time) = stamped.filter(|time| wants_entry(*time)) else { return };
+        if let Ok((index, _)) = self.raft.propose(self.kind.tick(time)) {
+            self.due_entry = Some((index, now.mono));
+            self.tidying.proposed(now.mono);
+        }
+    }
+
+    /// Writes wait from now on, or go on. That this replica still leads, and so nobody else has written meanwhile, is
+    /// known once the read is confirmed that tells it.
+    fn hold(&mut self, hold: &mut Hold, now: MonoMillis) {
+        if hold.millis > 0 {
+            self.held = Some((hold.name, MonoMillis(now.0 + u64::from(hold.millis))));
+            hold.was_held = true;
+        } else {
+            let held = self.held.take();
+            hold.was_held = held.is_some_and(|(name, until)| name == hold.name && now < until);
+        }
+    }
+
+    pub(super) fn propose_queued(&mut self, now: Now, out: &mut Effects) {
+        let is_held = self.held.is_some_and(|(_, until)| now.mono < until);
+        if !is_held {
+            return self.propose_all_queued(now, out);
+        }
+        // The others wait until the moment has been named, and longer.
+        let (moments, others) = std::mem::take(&mut self.queued)
+            .into_iter()
+            .partition::<VecDeque<_>, _>(|(_, unit)| unit.work.is_moment());
+        self.queued = moments;
+        self.propose_all_queued(now, out);
+        self.queued.extend(others);
+    }
+
+    fn propose_all_queued(&mut self, now: Now, out: &mut Effects) {
+        if self.queued.is_empty() || self.passing.holds() {
+            return;
+        }
+        if self.lead.role != Role::Leader {
+            self.refuse_queued(Refusal::NotLeader(self.lead.leader), out);
+            return;
+        }
+        let is_urgent = |(_, unit): &(ReplyTo, Unit)| unit.work.is_urgent();
+        if self.proposals.entries() >= ENTRIES_IN_FLIGHT
+            && self.queued.len() < FULL_ENTRY_UNITS
+            && !self.queued.iter().any(is_urgent)
+        {
+            return;
+        }
+        let Some(time) = self.clock.stamp(now.median, now.mono) else {
+            self.refuse_queued(Refusal::ClockUnsure, out);
+            return;
+        };
+        let ahead = self.look_ahead(now, out);
+        while let Some((_, first)) = self.queued.front() {
+            // What is larger than an entry usually is goes alone. Without room it waits for commits.
+            let bytes = first.work.bytes().max(limits::ENTRY_BYTES_TARGET) + ENTRY_SLACK_BYTES;
+            if !self.raft.has_room_for(bytes) {
+                return;
+            }
+            let mut payload = Payload::new(self.kind, time, self.level);
+            let mut routes = Vec::new();
+            while let Some((_, unit)) = self.queued.front() {
+                if !payload.is_empty() && !payload.fits(&unit.work) {
+                    break;
+                }
+                let (to, mut unit) = self.queued.pop_front().expect("just seen");
+                deadlines::moved_by(&mut unit.work, ahead);
+                payload.push(&unit.work);
+                routes.push(Route { to, unit: unit.id, replies: unit.work.replies() });
+            }
+            match self.raft.propose(payload.finish()) {
+                Ok((index, term)) => self.proposals.push(index, term, routes),
+                Err(error) => {
+                    let refusal = match error {
+                        ProposeError::NotLeader { leader } => Refusal::NotLeader(leader),
+                        _ => Refusal::Busy,
+                    };
+                    out.answers.extend(routes.iter().map(|route| {
+                        let outcome = Outcome::NotDone(refusal);
+                        (route.to, Answer { unit: route.unit, outcome })
+                    }));
+                    // The rest would not fare better, and must not overtake.
+                    self.refuse_queued(refusal, out);
+                }
+            }
+        }
+    }
+
+    /// The group's time, by which keys expire; unknown while the voters' clocks are.
+    pub(super) fn time(&self, now: Now) -> Option<UnixMillis> {
+        self.clock.read(Some(now.median?), now.mono)
+    }
+
+    /// How far that is ahead of the voters' clocks. Those who answer are told when it changes.
+    fn look_ahead(&mut self, now: Now, out: &mut Effects) -> i64 {
+        let ahead = now.median.map_or(self.ahead, |median| self.clock.ahead(median, now.mono));
+        if ahead.abs_diff(self.ahead) > APART_MILLIS {
+            self.ahead = ahead;
+            out.apply.push(ApplyItem::Ahead(ahead));
+        }
+        self.ahead
+    }
+
+    pub(super) fn ask_reads(&mut self, now: Now, out: &mut Effects) {
+        if !self.reads.has_gathered() || self.passing.holds() {
+            return;
+        }
+        if self.lead.role != Role::Leader && !self.raft.is_observer() {
+            self.reads.refuse_all(Refusal::NotLeader(self.lead.leader), &mut out.answers);
+            return;
+        }
+        self.look_ahead(now, out);
+        // Keys that are due count as expired: the read waits for the entry that says so.
+        let overdue =
+            self.next_due.is_some_and(|due| self.time(now).is_some_and(|time| time >= due));
+        let least = match self.due_entry {
+            Some((index, _)) if overdue => index,
+            _ => Index(0),
+        };
+        if self.read_by_lease(now, least, out) {
+            return;
+        }
+        let context = self.reads.ask(least);
+        if self.raft.read_index(context).is_err() {
+            self.reads.lost(context, Refusal::NotLeader(self.lead.leader), &mut out.answers);
+        }
+    }
+
+    /// Hands what was gathered over at once, if a quorum's word is still good and nothing has to be waited
+    /// for. The answers are prepared elsewhere, so whether it still is good is asked again there.
+    ///
+    /// Not while the disk is slow: who may lose the lead at any moment had better ask.
+    fn read_by_lease(&mut self, now: Now, least: Index, out: &mut Effects) -> bool {
+        if self.neighbours.own_disk_is_slow() {
+            return false;
+        }
+        let Ok(read) = self.raft.lease_read(now.mono.0) else { return false };
+        if self.handed_over < read.index.max(least) {
+            return false;
+        }
+        let reads = self.reads.take_gathered();
+        out.leased += reads.len() as u64;
+        let clock = self.time(now).unwrap_or_default();
+        let until = Some(MonoMillis(read.until()));
+        out.apply.push(ApplyItem::Reads { reads, clock, until });
+        true
+    }
+
+    pub(super) fn refuse_queued(&mut self, refusal: Refusal, out: &mut Effects) {
+        for (to, unit) in std::mem::take(&mut self.queued) {
+            refuse(to, &unit, refusal, out);
+        }
+    }
+}
+
+fn refuse(to: ReplyTo, unit: &Unit, refusal: Refusal, out: &mut Effects) {
+    out.answers.push((to, Answer { unit: unit.id, outcome: Outcome::NotDone(refusal) }));
+}
