@@ -30,7 +30,7 @@ pub struct Budgets {
     pub overlay: usize,
     /// Rows kept ready in front of the state store.
     pub row_cache: usize,
-    /// The state store's block cache.
+    /// The state store's indexes, filters and blocks.
     pub block_cache: u64,
     /// A memtable of the state store.
     pub memtable: u64,

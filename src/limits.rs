@@ -83,7 +83,7 @@ pub const TABLE_BYTES: u64 = 64_000_000;
 /// Runs in the state store's first level at which writes wait for compaction. Below fjall's own limits of 20
 /// and 30.
 pub const LEVEL0_RUNS_MAX: usize = 18;
-/// The state store's block cache, bytes.
+/// What the state store keeps in memory of its indexes, filters and blocks, bytes.
 pub const BLOCK_CACHE_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Tables of the state store that are kept open; fewer where descriptors are few.

@@ -8,7 +8,7 @@
 //! A flush or a compaction changes no row, so an older edition says the same. Must hold: it is renewed
 //! before another memtable is written to, and before anybody hears of a table with new rows.
 
-use super::shadow::Sorted;
+use super::guided::GuidedRuns;
 use super::shredder::Shredder;
 use ::fjall::{AbstractTree, Keyspace};
 use lsm_tree::{BoxedIterator, InternalValue, Memtable, SeqNo, SequenceNumberCounter, Table, Tree};
@@ -31,8 +31,7 @@ pub(super) struct Editions {
 pub(super) struct Edition {
     /// Newest first, and that one may still be written to.
     memtables: Vec<Arc<Memtable>>,
-    /// Newest first.
-    runs: Vec<Sorted>,
+    pub(super) runs: GuidedRuns,
     /// A closure, because what it holds has no public name.
     range: Box<Range>,
 }
@@ -40,13 +39,14 @@ pub(super) struct Edition {
 type Range = dyn Fn(&[u8], &[u8], SeqNo) -> BoxedIterator<'static> + Send + Sync;
 
 impl Editions {
-    /// Of a tree that has no sealed memtable.
+    /// Of a tree that has no sealed memtable; its tables will be guided as `guided` is.
     pub(super) fn new(
         rows: Keyspace,
         visible: SequenceNumberCounter,
         shredder: Arc<Shredder>,
+        guided: &GuidedRuns,
     ) -> Self {
-        let newest = Edition::of(&rows, &[]).into();
+        let newest = Edition::of(&rows, &[], guided).into();
         Self { newest, rows, visible, earlier: Mutex::default(), shredder }
     }
 
@@ -63,7 +63,9 @@ impl Editions {
     /// Reads go by the present memtables and tables from now on.
     pub(super) fn renew(&self) -> lsm_tree::Result<()> {
         let (tree, mut earlier) = (&self.rows.tree, locked(&self.earlier));
-        let edition = Edition::of(&self.rows, &self.newest().memtables);
+        let before = self.newest();
+        let edition = Edition::of(&self.rows, &before.memtables, &before.runs);
+        drop(before);
         earlier.push(std::mem::replace(&mut locked(&self.newest), edition));
         drop(earlier);
         tree.get_version_history_lock().maintenance(&tree.tree_config().path, self.bound())?;
@@ -78,9 +80,9 @@ impl Editions {
         let unread: Vec<_> = earlier.extract_if(.., is_unread).collect();
         if !unread.is_empty() {
             let newest = self.newest();
-            let read = earlier.iter().chain([&newest]).flat_map(|edition| edition.tables());
+            let read = earlier.iter().chain([&newest]).flat_map(|edition| edition.runs.tables());
             let read: BTreeSet<_> = read.map(Table::id).collect();
-            let tables = unread.iter().flat_map(|edition| edition.tables());
+            let tables = unread.iter().flat_map(|edition| edition.runs.tables());
             let gone = tables.filter(|table| !read.contains(&table.id()));
             gone.for_each(|table| self.shredder.keep(&table.path));
         }
@@ -98,7 +100,7 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 impl Edition {
     /// Looks from the newest to the oldest, so what is flushed meanwhile is seen at least once. The
     /// tree does not show its sealed memtables: they are the newest of those that were known `before`.
-    fn of(rows: &Keyspace, before: &[Arc<Memtable>]) -> Arc<Self> {
+    fn of(rows: &Keyspace, before: &[Arc<Memtable>], guided: &GuidedRuns) -> Arc<Self> {
         let all = rows.tree.get_version_history_lock().latest_version();
         let sealed = before.iter().filter(|one| !Arc::ptr_eq(one, &all.active_memtable));
         let sealed = sealed.take(rows.sealed_memtable_count());
@@ -106,15 +108,11 @@ impl Edition {
         let runs = version.iter_levels().flat_map(|level| level.iter());
         Arc::new(Self {
             memtables: [&all.active_memtable].into_iter().chain(sealed).cloned().collect(),
-            runs: runs.map(|run| run.iter().cloned().collect()).collect(),
+            runs: guided.renewed(runs.map(|run| run.iter().cloned().collect())),
             range: Box::new(move |from, to, bound| {
                 Box::new(Tree::create_internal_range(all.clone(), &(from..to), bound, None))
             }),
         })
-    }
-
-    fn tables(&self) -> impl Iterator<Item = &Table> {
-        self.runs.iter().flatten()
     }
 
     /// The rows of `from..to` as they were below `bound`, without the removed.
@@ -131,35 +129,8 @@ impl Edition {
         bound: SeqNo,
     ) -> lsm_tree::Result<Option<InternalValue>> {
         match self.memtables.iter().find_map(|memtable| memtable.get(key, bound)) {
-            None => self.find_flushed(key, hash),
+            None => self.runs.find(key, hash),
             row => Ok(row),
         }
     }
-
-    /// The same of a key that is in no memtable.
-    pub(super) fn find_flushed(
-        &self,
-        key: &[u8],
-        hash: u64,
-    ) -> lsm_tree::Result<Option<InternalValue>> {
-        find_in(&self.runs, key, hash)
-    }
-}
-
-/// What the first of these runs that has a key says of it.
-pub(super) fn find_in(
-    runs: &[Sorted],
-    key: &[u8],
-    hash: u64,
-) -> lsm_tree::Result<Option<InternalValue>> {
-    for sorted in runs {
-        let at = sorted.partition_point(|table| table.metadata.key_range.max().as_ref() < key);
-        let table = sorted.get(at).filter(|table| table.metadata.key_range.min().as_ref() <= key);
-        if let Some(table) = table
-            && let Some(row) = table.get(key, SeqNo::MAX, hash)?
-        {
-            return Ok(Some(row));
-        }
-    }
-    Ok(None)
 }

@@ -15,7 +15,9 @@
 use super::batch::Batch;
 use super::compact::Compactor;
 use super::edition::{Edition, Editions};
+use super::files::Files;
 use super::filter::Brake;
+use super::guided::GuidedRuns;
 use super::journal::{self, JournalCut};
 use super::layers::merged;
 use super::opening::{await_flushes, check_journal, open_behind};
@@ -23,6 +25,7 @@ use super::options::FjallOptions;
 use super::pace::Pacer;
 use super::packed::{pack, unpack};
 use super::shredder::Shredder;
+use super::slowness::Slowness;
 use super::store::{OpenError, StateError, StateStats, StateStore, StateView};
 use super::tables::{self, Tables};
 use super::unflushed::Unflushed;
@@ -67,6 +70,7 @@ pub struct FjallStore {
     compactor: Compactor,
     pacer: Mutex<Pacer>,
     editions: Arc<Editions>,
+    slowness: Slowness,
     shredder: Arc<Shredder>,
     rows: Keyspace,
     database: Database,
@@ -108,7 +112,9 @@ impl FjallStore {
         let io = |source| OpenError::Io { dir: dir.to_path_buf(), source };
         let shredder = Shredder::start(options.open_tables_max / OPEN_TABLES_PER_KEPT, SHORT_BYTES);
         let shredder = Arc::new(shredder.map_err(io)?);
-        let editions = Arc::new(Editions::new(rows.clone(), visible, Arc::clone(&shredder)));
+        let guided = GuidedRuns::new(Files::of(&rows.tree), options.guide_bytes());
+        let editions = Editions::new(rows.clone(), visible, Arc::clone(&shredder), &guided);
+        let editions = Arc::new(editions);
         let tables = Tables::new(rows.clone(), Arc::clone(&editions), options);
         let compactor =
             Compactor::start(tables, options.reclaim_whole_bytes_max, brake.stop).map_err(io)?;
@@ -116,6 +122,7 @@ impl FjallStore {
             compactor,
             pacer: Pacer::new(brake.pace, options.level0_runs_max).into(),
             editions,
+            slowness: Slowness::default(),
             shredder,
             database,
             rows,
@@ -297,13 +304,22 @@ impl FjallStore {
 
 impl StateStore for FjallStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
-        let hash = tables::hash(key);
+        let (hash, begun) = (tables::hash(key), Instant::now());
         // The filter first: it forgets a memtable after the edition with its table has come.
         let row = match self.unflushed.may_have(hash) {
             true => self.editions.newest().find(key, hash, SeqNo::MAX),
-            false => self.editions.newest().find_flushed(key, hash),
+            false => self.editions.newest().runs.find(key, hash),
         };
+        self.slowness.count(begun.elapsed());
         given(key, row.map_err(fatal)?)
+    }
+
+    fn waits_for_disk(&self) -> bool {
+        self.slowness.is_high()
+    }
+
+    fn announce(&self, key: &[u8]) {
+        self.editions.newest().runs.announce(key, tables::hash(key));
     }
 
     fn range(

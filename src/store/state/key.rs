@@ -7,12 +7,14 @@
 const WORDS: usize = 4;
 const WORD_BYTES: usize = size_of::<u64>();
 
+/// The first bytes of a key, filled up with zeros. Where two heads differ, so do the bytes, in the same way: a zero of
+/// the filling against a byte that is there is the shorter key against the longer one.
+pub(super) type Head = [u64; WORDS];
+
 /// See the module. The order of the fields matters: the head is compared first.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct RowKey {
-    /// The first bytes, filled up with zeros. Where two heads differ, so do the bytes, in the same way:
-    /// a zero of the filling against a byte that is there is the shorter key against the longer one.
-    head: [u64; WORDS],
+    head: Head,
     bytes: Vec<u8>,
 }
 
@@ -23,8 +25,7 @@ impl RowKey {
     }
 }
 
-/// See [`RowKey::head`].
-pub(super) fn head_of(bytes: &[u8]) -> [u64; WORDS] {
+pub(super) fn head_of(bytes: &[u8]) -> Head {
     let mut padded = [0; WORDS * WORD_BYTES];
     let length = bytes.len().min(padded.len());
     padded[..length].copy_from_slice(&bytes[..length]);

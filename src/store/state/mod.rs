@@ -16,6 +16,7 @@
 //! therefore one thread makes all of them, and nobody waits for that thread with a lock in hand.
 
 mod batch;
+mod bloom;
 mod cache;
 mod changed;
 mod chunk;
@@ -23,9 +24,12 @@ mod compact;
 #[cfg(test)]
 mod conformance;
 mod edition;
+mod files;
 mod filter;
 mod fjall;
 mod freezing;
+mod guide;
+mod guided;
 mod journal;
 mod key;
 mod layers;
@@ -35,11 +39,13 @@ mod options;
 mod overlay;
 mod pace;
 mod packed;
+mod partitions;
 mod queue;
 mod reclaim;
 mod room;
 mod shadow;
 mod shredder;
+mod slowness;
 mod store;
 mod tables;
 mod thread;

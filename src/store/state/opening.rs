@@ -5,6 +5,7 @@ use super::compact::idle_strategy;
 use super::filter::{Brake, FilterFactory};
 use super::journal::{self, JournalCut};
 use super::options::FjallOptions;
+use super::partitions;
 use super::store::OpenError;
 use super::unfinished;
 use crate::store::background::come_last;
@@ -25,22 +26,25 @@ fn damaged(dir: &Path, reason: String) -> OpenError {
     OpenError::Damaged { dir: dir.to_path_buf(), reason }
 }
 
-/// Checks the folder and its journal under fjall's own lock.
-pub(super) fn check_journal(dir: &Path) -> Result<Option<JournalCut>, OpenError> {
+/// Takes fjall's own lock; `None` if there is nothing yet.
+fn lock(dir: &Path) -> Result<Option<File>, OpenError> {
     let io = |source| OpenError::Io { dir: dir.to_path_buf(), source };
     let lock = match File::open(dir.join("lock")) {
         Ok(lock) => lock,
-        // Nothing there yet.
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(io(error)),
     };
     match lock.try_lock() {
-        Ok(()) => {}
-        Err(std::fs::TryLockError::WouldBlock) => {
-            return Err(OpenError::Locked { dir: dir.to_path_buf() });
-        }
-        Err(std::fs::TryLockError::Error(error)) => return Err(io(error)),
+        Ok(()) => Ok(Some(lock)),
+        Err(std::fs::TryLockError::WouldBlock) => Err(OpenError::Locked { dir: dir.to_path_buf() }),
+        Err(std::fs::TryLockError::Error(error)) => Err(io(error)),
     }
+}
+
+/// Checks the folder and its journal under that lock.
+pub(super) fn check_journal(dir: &Path) -> Result<Option<JournalCut>, OpenError> {
+    let io = |source| OpenError::Io { dir: dir.to_path_buf(), source };
+    let Some(_lock) = lock(dir)? else { return Ok(None) };
     match unfinished::clear(dir).map_err(io)? {
         true => return Ok(None),
         false if !dir.join("version").exists() => {
@@ -60,6 +64,17 @@ pub(super) fn open_behind(
 ) -> Result<(Database, Keyspace), OpenError> {
     let open = || {
         come_last();
+        let (database, rows) = open_database(dir, options, brake.clone())?;
+        if partitions::are_set(&rows) {
+            return Ok((database, rows));
+        }
+        let id = rows.id();
+        drop((rows, database));
+        let lock = lock(dir)?;
+        if let Err(error) = partitions::set(dir, id) {
+            tracing::warn!(%error, "state store: its settings stay as they are until the next start");
+        }
+        drop(lock);
         open_database(dir, options, brake.clone())
     };
     let opened = std::thread::scope(|scope| {
@@ -79,7 +94,7 @@ fn open_database(
 ) -> Result<(Database, Keyspace), OpenError> {
     let forgotten = Arc::clone(&options.forgotten);
     let database = Database::builder(dir)
-        .cache_size(options.cache_bytes)
+        .cache_size(options.block_cache_bytes())
         .max_cached_files(Some(options.open_tables_max))
         .worker_threads(WORKERS)
         // At this limit it would rotate a memtable, unknown to those who read.
@@ -95,6 +110,8 @@ fn open_database(
         .keyspace(ROWS, || {
             KeyspaceCreateOptions::default()
                 .max_memtable_size(u64::MAX)
+                .filter_block_partitioning_policy(partitions::policy())
+                .index_block_partitioning_policy(partitions::policy())
                 .compaction_strategy(Arc::new(idle_strategy()))
         })
         .map_err(|error| open_error(dir, error))?;

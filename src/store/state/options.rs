@@ -7,11 +7,13 @@ use std::sync::atomic::AtomicBool;
 
 /// With so many tables in level 0 lsm-tree's leveled strategy merges it, however small they are.
 pub(super) const LEVEL0_TABLES: usize = 4;
+/// The block cache is one of so many parts of the cache: it serves ranges, and tables without a guide.
+const CACHE_PARTS: u64 = 5;
 
 /// How a [`FjallStore`](super::FjallStore) is opened.
 #[derive(Clone)]
 pub struct FjallOptions {
-    /// The block cache, bytes.
+    /// The guides to tables and the block cache together, bytes.
     pub cache_bytes: u64,
     /// A memtable, bytes; up to `MEMTABLES_MAX` times this may be in memory, and one batch.
     pub memtable_bytes: u64,
@@ -28,6 +30,16 @@ pub struct FjallOptions {
     pub reclaim_whole_bytes_max: u64,
     /// Which rows may be dropped.
     pub forgotten: Forgotten,
+}
+
+impl FjallOptions {
+    pub(super) fn block_cache_bytes(&self) -> u64 {
+        self.cache_bytes / CACHE_PARTS
+    }
+
+    pub(super) fn guide_bytes(&self) -> u64 {
+        self.cache_bytes - self.block_cache_bytes()
+    }
 }
 
 impl Default for FjallOptions {

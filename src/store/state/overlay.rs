@@ -387,7 +387,12 @@ impl Rows for Overlay {
     }
 
     fn foresee(&self, keys: &mut dyn Iterator<Item = Vec<u8>>) {
-        self.cache.borrow().warm(keys);
+        if self.store.waits_for_disk() {
+            let missing = keys.filter(|key| self.cache.borrow_mut().find(key).is_none());
+            missing.for_each(|key| self.store.announce(&key));
+        } else {
+            self.cache.borrow().warm(keys);
+        }
     }
 
     fn put(&mut self, key: Vec<u8>, value: Bytes) {

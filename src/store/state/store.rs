@@ -87,6 +87,14 @@ pub trait StateStore: Send + Sync + 'static {
     /// When the store cannot be read.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError>;
 
+    /// Whether its reads wait for the disk, so that it pays to [announce](StateStore::announce) them.
+    fn waits_for_disk(&self) -> bool {
+        false
+    }
+
+    /// This key will be asked for soon. Does not wait for its row.
+    fn announce(&self, _key: &[u8]) {}
+
     /// Calls `each` with the rows of `from..to` in order until it answers `false`.
     ///
     /// # Errors

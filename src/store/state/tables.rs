@@ -15,8 +15,9 @@
 //!
 //! Only the thread that compacts may call what changes tables: nobody else merges any.
 
-use super::edition::{Editions, find_in};
+use super::edition::Editions;
 use super::filter::with_shadow;
+use super::guided::covering;
 use super::options::{FjallOptions, LEVEL0_TABLES};
 use super::shadow::{Shadow, Sorted};
 use super::store::Forgotten;
@@ -90,7 +91,8 @@ pub(super) fn hash(key: &[u8]) -> u64 {
 
 /// Whether one of these has the key, whatever it says of it.
 fn has(runs: &[Sorted], key: &[u8]) -> lsm_tree::Result<bool> {
-    Ok(find_in(runs, key, hash(key))?.is_some())
+    let said = covering(runs, key).map(|table| table.get(key, SeqNo::MAX, hash(key)));
+    Ok(said.filter_map(Result::transpose).next().transpose()?.is_some())
 }
 
 /// See the module's first lines.
@@ -161,6 +163,11 @@ impl Tables {
         });
         let level0 = if levels[0] > 0 { first } else { 0 };
         others.chain([level0]).max().unwrap_or(0)
+    }
+
+    /// Reads the guide to one table; false if none is missing.
+    pub(super) fn read_guide(&self) -> bool {
+        self.editions.newest().runs.read_guide()
     }
 
     /// One step of ordinary compaction; false if there was nothing to do.

@@ -3,6 +3,7 @@
 use super::*;
 use crate::chance::Chance;
 use crate::ids::{GroupId, Index};
+use crate::store::state::partitions;
 use std::collections::BTreeMap;
 
 const KEYS: u64 = 1_500;
@@ -92,6 +93,44 @@ fn the_newest_row_counts_whichever_way_it_came_and_after_a_start() {
         }
         views.iter().for_each(|(view, model)| check(view.as_ref(), model));
         store.persist().expect("syncs");
+    }
+}
+
+#[test]
+fn the_same_is_read_with_room_for_all_guides_for_some_or_for_none() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (chance, model) = (&mut Chance::seeded(6), &mut Model::new());
+    for cache_bytes in [1 << 20, 4 << 10, 0] {
+        let options = FjallOptions { memtable_bytes: 128 << 10, cache_bytes, ..Default::default() };
+        let store = FjallStore::open(dir.path(), &options).expect("opens");
+        for _ in 0..10 {
+            write(&store, MANY, chance, model);
+            while store.editions.newest().runs.read_guide() {}
+            model.keys().for_each(|key| store.announce(key));
+            check(store.view().as_ref(), model);
+        }
+    }
+}
+
+#[test]
+fn a_store_of_an_earlier_version_keeps_its_rows_and_writes_partitions_from_then_on() {
+    let (dir, mut model) = (tempfile::tempdir().expect("a folder"), Model::new());
+    let database = Database::builder(dir.path()).open().expect("opens");
+    let rows = database.keyspace("rows", ::fjall::KeyspaceCreateOptions::default).expect("made");
+    for key in (0..KEYS).map(u64::to_be_bytes) {
+        rows.insert(key, "old").expect("writes");
+        model.insert(key.into(), "old".into());
+        if model.len() == 1_000 {
+            rows.rotate_memtable_and_wait().expect("flushes");
+        }
+    }
+    assert!(!partitions::are_set(&rows));
+    drop((rows, database));
+    for _ in 0..2 {
+        let store = open(dir.path());
+        assert!(partitions::are_set(&store.rows));
+        check(store.view().as_ref(), &model);
+        write(&store, MANY, &mut Chance::seeded(7), &mut model);
     }
 }
 

@@ -1,0 +1,106 @@
+//! The tables of an edition, each with its [`Guide`] as far as there is room: first the upper ones, which every
+//! look-up passes. Guides are read in the background; until then a table is read by way of the block cache.
+
+use super::files::Files;
+use super::guide::Guide;
+use super::shadow::Sorted;
+use lsm_tree::{InternalValue, SeqNo, Table};
+use std::borrow::Borrow;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
+
+/// Runs of tables, newest first.
+pub(super) struct GuidedRuns {
+    runs: Vec<Vec<Guided>>,
+    files: Files,
+    /// What all guides may take.
+    bytes_max: u64,
+}
+
+struct Guided {
+    table: Table,
+    /// The room for its guide, which editions share. `None` in there: it could not be read.
+    room: Option<Arc<OnceLock<Option<Guide>>>>,
+}
+
+impl Guided {
+    fn guide(&self) -> Option<&Guide> {
+        self.room.as_ref()?.get()?.as_ref()
+    }
+}
+
+impl Borrow<Table> for Guided {
+    fn borrow(&self) -> &Table {
+        &self.table
+    }
+}
+
+impl GuidedRuns {
+    /// Without any table.
+    pub(super) fn new(files: Files, bytes_max: u64) -> Self {
+        Self { runs: Vec::new(), files, bytes_max }
+    }
+
+    /// These tables, with the guides that are known here.
+    pub(super) fn renewed(&self, runs: impl Iterator<Item = Sorted>) -> Self {
+        let known: BTreeMap<_, _> =
+            self.all().filter_map(|one| Some((one.table.id(), one.room.as_ref()?))).collect();
+        let mut bytes = 0;
+        let mut guided = |table: Table| {
+            bytes += Guide::bytes(&table);
+            let room = || known.get(&table.id()).map_or_else(Arc::default, |room| Arc::clone(room));
+            Guided { room: (bytes <= self.bytes_max).then(room), table }
+        };
+        let runs = runs.map(|run| run.into_iter().map(&mut guided).collect()).collect();
+        Self { runs, files: self.files.clone(), bytes_max: self.bytes_max }
+    }
+
+    pub(super) fn tables(&self) -> impl Iterator<Item = &Table> {
+        self.all().map(|one| &one.table)
+    }
+
+    /// Reads one guide for which there is room; false if none is missing.
+    pub(super) fn read_guide(&self) -> bool {
+        let mut rooms = self.all().filter_map(|one| Some((&one.table, one.room.as_ref()?)));
+        let Some((table, room)) = rooms.find(|(_, room)| room.get().is_none()) else {
+            return false;
+        };
+        let guide = Guide::read(table, &self.files).inspect_err(|error| {
+            let table = table.path.display();
+            tracing::warn!(%error, %table, "state store: an index cannot be kept in memory");
+        });
+        let _ = room.set(guide.ok());
+        true
+    }
+
+    /// What the first table that has a key with this [hash](super::tables::hash) says of it.
+    pub(super) fn find(&self, key: &[u8], hash: u64) -> lsm_tree::Result<Option<InternalValue>> {
+        let said = covering(&self.runs, key).map(|one| match one.guide() {
+            Some(guide) => guide.find(&one.table, &self.files, key, hash),
+            None => one.table.get(key, SeqNo::MAX, hash),
+        });
+        said.filter_map(Result::transpose).next().transpose()
+    }
+
+    /// Lets the kernel begin to read the block in which this key probably is.
+    pub(super) fn announce(&self, key: &[u8], hash: u64) {
+        let mut tables = covering(&self.runs, key);
+        let found = tables.find_map(|one| Some((&one.table, one.guide()?.guess(key, hash)?)));
+        found.into_iter().for_each(|(table, place)| self.files.announce(table, place));
+    }
+
+    fn all(&self) -> impl Iterator<Item = &Guided> {
+        self.runs.iter().flatten()
+    }
+}
+
+/// Of each run the table between whose first and last key this one lies.
+pub(super) fn covering<'a, T: Borrow<Table>>(
+    runs: &'a [Vec<T>],
+    key: &'a [u8],
+) -> impl Iterator<Item = &'a T> {
+    runs.iter().filter_map(move |sorted| {
+        let at = sorted.partition_point(|one| one.borrow().metadata.key_range.max().as_ref() < key);
+        sorted.get(at).filter(|one| (*one).borrow().metadata.key_range.min().as_ref() <= key)
+    })
+}
