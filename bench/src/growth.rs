@@ -91,7 +91,9 @@ async fn measure<const OPS: usize>(
         *share = median(rounds);
     }
     drop(small);
-    Ok(Found { shares, resident_bytes, start_seconds: start_seconds(&large, &works[0]).await? })
+    let start_seconds = start_seconds(&large, &works[0]).await?;
+    eprintln!("a node takes {}, and starts in {start_seconds:.1} s", mib(resident_bytes));
+    Ok(Found { shares, resident_bytes, start_seconds })
 }
 
 async fn filled(programs: &Programs, work: &Work, fill: Op, keys: u64) -> Result<Dev> {

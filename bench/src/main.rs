@@ -65,7 +65,7 @@ pub struct Place {
 enum Command {
     /// eraft, etcd and Redis in turn under the same load: rates, latencies, CPU, and the raw sync rate
     Compare(compare::Options),
-    /// CPU for each command, by thread
+    /// CPU for each command, by thread; one that all groups share may take 3 µs
     Stages(stages::Options),
     /// Many keys beside few: rates, memory, and the start of a node
     Growth(growth::Options),

@@ -15,6 +15,12 @@ use crate::report::table;
 use crate::system::Work;
 use crate::workloads::Workload;
 
+/// The threads that all groups of a node share, and what one of them may take for a command …
+const SHARED: [&str; 3] = ["log", "state", "compact"];
+const SHARED_MICROS_MAX: f64 = 3.0;
+/// … with so many on their way. With fewer it is woken for nearly each.
+const BUSY_COMMANDS: usize = 256;
+
 /// Options of `stages`.
 #[derive(Args)]
 pub struct Options {
@@ -37,7 +43,7 @@ struct Stage {
 pub async fn run(place: &Place, options: &Options) -> Result<bool> {
     let (chosen, work) = (Workload::named(&options.only)?, Work::create(place)?);
     let system = Dev::start_with(&Programs::find(place)?, work.path(), &[]).await?.system;
-    let (keys, mut found) = (100_000, Vec::new());
+    let (keys, mut found, mut holds) = (100_000, Vec::new(), true);
     load::fill(system.protocol, &system.addresses, 0..keys, VALUE_BYTES, 100).await?;
     for Workload { name, op, connections, pipeline } in chosen {
         eprintln!("{name}");
@@ -57,6 +63,9 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
             *stage =
                 Stage { all_us: stage.all_us + micros, busiest_us: stage.busiest_us.max(micros) };
         }
+        let mut shared = SHARED.iter().filter_map(|thread| stages.get(*thread));
+        holds &= connections * pipeline < BUSY_COMMANDS
+            || shared.all(|stage| stage.busiest_us <= SHARED_MICROS_MAX);
         found.push((name, stages));
     }
     if place.json {
@@ -65,7 +74,7 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
         println!("microseconds for each command: on all nodes (the busiest thread)");
         print!("{}", summary(&found));
     }
-    Ok(true)
+    Ok(holds)
 }
 
 fn summary(found: &[(String, BTreeMap<String, Stage>)]) -> String {

@@ -9,9 +9,10 @@ use clap::Args;
 use crate::Place;
 use crate::eraft::{Dev, Programs};
 use crate::load::{self, Load, Rate};
+use crate::outside;
 use crate::report::rate;
 use crate::requests::Op;
-use crate::system::Work;
+use crate::system::{Kind, Work};
 
 const P99_TO_P50_MAX: f64 = 5.0;
 const P999_MILLIS_MAX: f64 = 30.0;
@@ -25,12 +26,18 @@ pub struct Options {
     /// The rate, in percent of what 256 connections reach
     #[arg(long, default_value_t = 70, value_parser = clap::value_parser!(u8).range(1..=100))]
     percent: u8,
+    /// Measure one Redis with `appendfsync always` instead: it shows what the machine allows
+    #[arg(long)]
+    redis: bool,
 }
 
 /// Runs the measurement.
 pub async fn run(place: &Place, options: &Options) -> Result<bool> {
     let work = Work::create(place)?;
-    let mut system = Dev::start_with(&Programs::find(place)?, work.path(), &[]).await?.system;
+    let mut system = match options.redis {
+        true => outside::redis(work.path(), Kind::Redis)?,
+        false => Dev::start_with(&Programs::find(place)?, work.path(), &[]).await?.system,
+    };
     system.wait_until_serving().await?;
     let mut load = Load {
         warm_up: Duration::from_secs(3),
