@@ -2,7 +2,7 @@
 
 use super::cluster::{Cluster, n};
 use crate::ids::{Index, Term};
-use crate::raft::{Config, Membership, Message, MessageBody, ProgressState, StepError};
+use crate::raft::{Config, Membership, Message, MessageBody, ProgressState, Ready, StepError};
 
 fn cluster(size: u32, change: fn(&mut Config)) -> Cluster {
     let mut cluster = Cluster::new(Membership::of_voters((1..=size).map(n)), 1, change);
@@ -235,4 +235,16 @@ fn wrong_messages_are_errors_and_change_nothing() {
     assert_eq!(cluster.raft(1).status(), before);
     let rival = cluster.raft(3).step(message(2, 3, 1, heartbeat));
     assert_eq!(rival, Err(StepError::RivalLeader(n(2))));
+}
+
+#[test]
+fn a_ready_that_is_filled_again_says_nothing_twice() {
+    let mut cluster = cluster(2, |_| {});
+    cluster.propose(1, "a");
+    let mut ready = Ready::default();
+    cluster.raft(1).ready_into(&mut ready);
+    assert_eq!((ready.entries.len(), ready.messages.len(), ready.must_sync), (1, 1, true));
+    cluster.raft(1).ready_into(&mut ready);
+    let nothing = Ready { number: ready.number, ..Ready::default() };
+    assert_eq!(format!("{ready:?}"), format!("{nothing:?}"));
 }
