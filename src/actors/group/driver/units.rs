@@ -162,7 +162,10 @@ impl Driver {
                 routes.push(Route { to, unit: unit.id, replies: unit.work.replies() });
             }
             match self.raft.propose(payload.finish()) {
-                Ok((index, term)) => self.proposals.push(index, term, routes),
+                Ok((index, term)) => {
+                    self.proposals.push(index, term, routes);
+                    self.tidying.went_along(now.mono);
+                }
                 Err(error) => {
                     let refusal = match error {
                         ProposeError::NotLeader { leader } => Refusal::NotLeader(leader),
