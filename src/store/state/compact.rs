@@ -102,7 +102,7 @@ impl Compactor {
         Ok(Self { wake: Some(wake), shared, threads: vec![thread, trickler] })
     }
 
-    /// A memtable was handed over to be flushed, or somebody waits for level 0 to shrink.
+    /// A memtable is being flushed or was, or somebody waits for level 0 to shrink.
     pub(super) fn wake(&self) {
         if let Some(wake) = &self.wake {
             // Full means that it will look anyway.
@@ -199,6 +199,7 @@ struct Worker<'a> {
 impl Worker<'_> {
     /// `busy` hears whether tables may be written.
     fn run(mut self, woken: &Receiver<()>, busy: &Sender<bool>) {
+        self.read_guides();
         loop {
             let _ = busy.send(true);
             let step = self.step();
@@ -206,6 +207,7 @@ impl Worker<'_> {
             self.shared.is_reclaiming.store(self.round.is_some(), Ordering::Release);
             let is_rewriting = matches!(self.round, Some(Round { stage: Stage::Last { .. }, .. }));
             self.shared.is_rewriting.store(is_rewriting, Ordering::Release);
+            self.read_guides();
             if self.shared.stop.load(Ordering::Acquire) {
                 return;
             }
@@ -232,6 +234,10 @@ impl Worker<'_> {
         }
     }
 
+    fn read_guides(&self) {
+        while !self.shared.stop.load(Ordering::Acquire) && self.tables.read_guide() {}
+    }
+
     /// Whether rows in memory are becoming a table.
     fn is_flushing(&self) -> bool {
         self.shared.is_writing.load(Ordering::Acquire) || self.tables.is_flushing()
@@ -249,9 +255,6 @@ impl Worker<'_> {
     }
 
     fn step(&mut self) -> lsm_tree::Result<Next> {
-        if self.tables.read_guide() {
-            return Ok(Next::Step);
-        }
         let room = self.tables.free_bytes().saturating_sub(KEPT_FREE_BYTES);
         let has_room = self.tables.step_bytes() <= room;
         if has_room && self.tables.compact()? {

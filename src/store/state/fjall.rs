@@ -360,6 +360,7 @@ impl StateStore for FjallStore {
         if self.unflushed.has_sealed() && self.rows.sealed_memtable_count() == 0 {
             self.editions.renew().map_err(fatal)?;
             self.unflushed.flushed();
+            self.compactor.wake();
         }
         self.editions.let_go();
         let is_short = free_bytes(&self.dir) < SHORT_BYTES;

@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 pub(super) struct GuidedRuns {
     runs: Vec<Vec<Guided>>,
     files: Files,
-    /// What all guides may take.
+    /// What their guides may take. An earlier edition that is still read keeps those of its own tables besides.
     bytes_max: u64,
 }
 

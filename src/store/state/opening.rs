@@ -64,18 +64,7 @@ pub(super) fn open_behind(
 ) -> Result<(Database, Keyspace), OpenError> {
     let open = || {
         come_last();
-        let (database, rows) = open_database(dir, options, brake.clone())?;
-        if partitions::are_set(&rows) {
-            return Ok((database, rows));
-        }
-        let id = rows.id();
-        drop((rows, database));
-        let lock = lock(dir)?;
-        if let Err(error) = partitions::set(dir, id) {
-            tracing::warn!(%error, "state store: its settings stay as they are until the next start");
-        }
-        drop(lock);
-        open_database(dir, options, brake.clone())
+        open_present(dir, options, brake)
     };
     let opened = std::thread::scope(|scope| {
         let opener = std::thread::Builder::new().name("state-open".to_string());
@@ -87,14 +76,39 @@ pub(super) fn open_behind(
         .unwrap_or_else(|_| Err(damaged(dir, "fjall gave up on its files".to_string())))
 }
 
+/// What an earlier version has left is found out by opening it, and then it is opened again.
+fn open_present(
+    dir: &Path,
+    options: &FjallOptions,
+    brake: &Brake,
+) -> Result<(Database, Keyspace), OpenError> {
+    let usual = options.block_cache_bytes();
+    let (database, rows) = open_database(dir, options, usual, brake.clone())?;
+    let (id, are_set) = (rows.id(), partitions::are_set(&rows));
+    // Ranges need whole indexes in the cache, which for that keeps the size that it had.
+    let cache_bytes = if partitions::are_in_all(&rows) { usual } else { options.cache_bytes };
+    if are_set && cache_bytes == usual {
+        return Ok((database, rows));
+    }
+    drop((rows, database));
+    if !are_set {
+        let _lock = lock(dir)?;
+        if let Err(error) = partitions::set(dir, id) {
+            tracing::warn!(%error, "state store: its settings stay as they are until the next start");
+        }
+    }
+    open_database(dir, options, cache_bytes, brake.clone())
+}
+
 fn open_database(
     dir: &Path,
     options: &FjallOptions,
+    cache_bytes: u64,
     brake: Brake,
 ) -> Result<(Database, Keyspace), OpenError> {
     let forgotten = Arc::clone(&options.forgotten);
     let database = Database::builder(dir)
-        .cache_size(options.block_cache_bytes())
+        .cache_size(cache_bytes)
         .max_cached_files(Some(options.open_tables_max))
         .worker_threads(WORKERS)
         // At this limit it would rotate a memtable, unknown to those who read.

@@ -4,6 +4,8 @@
 //! look-up without a guide then reads all of it again unless it is in the block cache, which takes nothing larger than
 //! a shard, and has four of those for each processor (quick_cache 0.6, `CacheShard::insert`).
 //!
+//! The price: lsm-tree keeps the last key of each partition in memory, and from 4 KiB on a key fills one alone.
+//!
 //! fjall 3.1.13 keeps the settings with which a keyspace was made and offers no way to change them. So they are
 //! changed where it keeps them (`meta_keyspace.rs`). Any version of ours reads tables and settings of both kinds.
 
@@ -26,6 +28,13 @@ pub(super) fn are_set(rows: &Keyspace) -> bool {
     let config = &rows.config;
     config.filter_block_partitioning_policy == policy()
         && config.index_block_partitioning_policy == policy()
+}
+
+/// Whether all its tables below level 0 were written so.
+pub(super) fn are_in_all(rows: &Keyspace) -> bool {
+    let version = rows.tree.current_version();
+    let runs = version.iter_levels().skip(1).flat_map(|level| level.iter());
+    runs.flat_map(|run| run.iter()).all(|table| table.regions.index.is_some())
 }
 
 /// Sets them for a keyspace of a database that is closed: both or none, and synced.
