@@ -59,6 +59,11 @@ impl GuidedRuns {
         self.all().map(|one| &one.table)
     }
 
+    #[cfg(test)]
+    pub(super) fn guides(&self) -> usize {
+        self.all().filter_map(Guided::guide).count()
+    }
+
     /// Reads one guide for which there is room; false if none is missing.
     pub(super) fn read_guide(&self) -> bool {
         let mut rooms = self.all().filter_map(|one| Some((&one.table, one.room.as_ref()?)));

@@ -3,7 +3,7 @@
 use super::*;
 use crate::chance::Chance;
 use crate::ids::{GroupId, Index};
-use crate::store::state::partitions;
+use crate::store::state::{compact, partitions};
 use std::collections::BTreeMap;
 
 const KEYS: u64 = 1_500;
@@ -100,15 +100,22 @@ fn the_newest_row_counts_whichever_way_it_came_and_after_a_start() {
 fn the_same_is_read_with_room_for_all_guides_for_some_or_for_none() {
     let dir = tempfile::tempdir().expect("a folder");
     let (chance, model) = (&mut Chance::seeded(6), &mut Model::new());
-    for cache_bytes in [1 << 20, 4 << 10, 0] {
+    for (cache_bytes, all_and_any) in
+        [(1 << 20, (true, true)), (4 << 10, (false, true)), (0, (false, false))]
+    {
         let options = FjallOptions { memtable_bytes: 128 << 10, cache_bytes, ..Default::default() };
         let store = FjallStore::open(dir.path(), &options).expect("opens");
+        let (mut all, mut any) = (true, false);
         for _ in 0..10 {
             write(&store, MANY, chance, model);
-            while store.editions.newest().runs.read_guide() {}
+            let runs = &store.editions.newest().runs;
+            while runs.read_guide() {}
+            all &= runs.guides() == runs.tables().count();
+            any |= runs.guides() > 0;
             model.keys().for_each(|key| store.announce(key));
             check(store.view().as_ref(), model);
         }
+        assert_eq!((all, any), all_and_any, "tables with guides in {cache_bytes} bytes");
     }
 }
 
@@ -116,7 +123,9 @@ fn the_same_is_read_with_room_for_all_guides_for_some_or_for_none() {
 fn a_store_of_an_earlier_version_keeps_its_rows_and_writes_partitions_from_then_on() {
     let (dir, mut model) = (tempfile::tempdir().expect("a folder"), Model::new());
     let database = Database::builder(dir.path()).open().expect("opens");
-    let rows = database.keyspace("rows", ::fjall::KeyspaceCreateOptions::default).expect("made");
+    let earlier = ::fjall::KeyspaceCreateOptions::default();
+    let earlier = || earlier.compaction_strategy(Arc::new(compact::idle_strategy()));
+    let rows = database.keyspace("rows", earlier).expect("made");
     for key in (0..KEYS).map(u64::to_be_bytes) {
         rows.insert(key, "old").expect("writes");
         model.insert(key.into(), "old".into());
@@ -130,7 +139,12 @@ fn a_store_of_an_earlier_version_keeps_its_rows_and_writes_partitions_from_then_
         let store = open(dir.path());
         assert!(partitions::are_set(&store.rows));
         check(store.view().as_ref(), &model);
-        write(&store, MANY, &mut Chance::seeded(7), &mut model);
+        // Writes wait for compaction before there are so many.
+        let chance = &mut Chance::seeded(7);
+        (0..2 * limits::LEVEL0_RUNS_MAX).for_each(|_| write(&store, MANY, chance, &mut model));
+        let version = store.rows.tree.current_version();
+        let mut regions = version.iter_tables().map(|table| &table.regions);
+        assert!(regions.any(|one| one.index.is_some() && one.filter_tli.is_some()));
     }
 }
 
