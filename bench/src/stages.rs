@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use clap::Args;
 
 use crate::Place;
@@ -63,9 +63,11 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
             *stage =
                 Stage { all_us: stage.all_us + micros, busiest_us: stage.busiest_us.max(micros) };
         }
-        let mut shared = SHARED.iter().filter_map(|thread| stages.get(*thread));
-        holds &= connections * pipeline < BUSY_COMMANDS
-            || shared.all(|stage| stage.busiest_us <= SHARED_MICROS_MAX);
+        for thread in SHARED {
+            let stage = stages.get(thread).with_context(|| format!("no thread named {thread}"))?;
+            holds &=
+                connections * pipeline < BUSY_COMMANDS || stage.busiest_us <= SHARED_MICROS_MAX;
+        }
         found.push((name, stages));
     }
     if place.json {
