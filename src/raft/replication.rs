@@ -123,6 +123,7 @@ impl Raft {
             }
             // Index 0 is the answer to a leader of an older term, not to this one.
             None if index > Index(0) && peer.accepted(index, self.log.base_index()) => {
+                // Only who is beyond the commit index can move it.
                 if index > self.log.commit() {
                     self.leader_commit();
                 }

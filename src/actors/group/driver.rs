@@ -2,6 +2,8 @@
 //! with the disk, the peers and the state machine. A plain struct: it is told what happened, with the
 //! time, and says what it wants done. The actor around it has nothing to decide.
 //!
+//! A unit becomes an entry in `units`, which is written and applied by `readys`; `care` looks after lead and members.
+//!
 //! What must always hold:
 //! - a message that promises something leaves only after the sync that covers it;
 //! - only entries that this replica itself has synced are handed to the state machine, in order, once;

@@ -1,4 +1,5 @@
 //! What a leader does for its group: it passes the lead on, changes the membership, and lets replicas go.
+//! Confirmed reads are told apart here, since one of those is what lets a replica go.
 
 use super::Driver;
 use crate::actors::group::caretaker::Care;
