@@ -6,33 +6,32 @@
 //! completions of this node's own threads are always accepted, since their number is bounded by
 //! the work handed out.
 
+mod building;
+mod effects;
 mod figures;
 
 use super::caretaker::Wish;
 use super::driver::Driver;
 use super::era::Line;
-use super::event::{ApplyItem, Effects, Event, Lead, Leaver, Now};
+use super::event::{ApplyItem, Effects, Event, Lead, Now};
 use super::intake::Intake;
 use super::message::GroupMessage;
 use super::payload::PayloadKind;
-use super::recovered::{goes_with, restored};
-use crate::actors::apply::{ApplyCommand, ApplyInbox, Birth, Failure, Opened};
+use crate::actors::apply::{ApplyInbox, Birth, Failure, Opened};
 use crate::actors::board::Board;
 use crate::actors::metrics::GroupMetrics;
-use crate::actors::old_disk;
-use crate::actors::outbox::{Outbox, Speaker};
+use crate::actors::outbox::Outbox;
 use crate::actors::shared::Shared;
 use crate::actors::supervision::{Restarts, guarded};
-use crate::age::Reach;
 use crate::ids::{Era, Generation, GroupId, Incarnation, NodeId};
 use crate::limits;
-use crate::net::message::{Answer, Outcome, PeerMessage, Refusal};
+use crate::net::message::{Answer, Outcome, Refusal};
 use crate::net::seldom::Seldom;
-use crate::raft::{self, Raft, Role};
+use crate::raft::{self, Role};
 use crate::rows::RowGeneration;
-use crate::store::wal::{self, RecoveredGroup};
 use crate::time::{MonoMillis, UnixMillis};
 use actix::prelude::*;
+use building::{BuildError, build, futures_catch};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
@@ -101,9 +100,6 @@ pub struct GroupActor {
 
 /// The median of the voters' clocks is taken anew after this, milliseconds; until then it goes on by itself.
 const MEDIAN_MILLIS: u64 = 5;
-
-/// Entries of which nobody waits for the replies are applied in no hurry, unless they are larger, bytes.
-const UNHURRIED_BYTES_MAX: usize = 64 * 1024;
 
 /// What a panic throws away.
 pub(super) struct Core {
@@ -536,301 +532,14 @@ impl GroupActor {
         }
     }
 
-    fn carry_out(&mut self, context: &mut Context<Self>) {
-        let effects = std::mem::take(&mut self.effects);
-        let group = self.seed.group;
-        if !effects.messages.is_empty() {
-            self.metrics.messages_out.increment(effects.messages.len() as u64);
-            let bytes: usize = effects.messages.iter().map(raft::Message::entry_bytes).sum();
-            if bytes > 0 {
-                self.metrics.append_bytes.increment(bytes as u64);
-            }
-            let own = self.core.as_ref().map(|core| core.disk);
-            let disk = own.filter(|disk| *disk != self.seed.disk);
-            self.outbox.push(Speaker { group, era: self.line.era(), disk }, effects.messages);
-        }
-        for write in effects.log {
-            if write.changes_log() {
-                self.seed.board.void_request();
-            }
-            self.seed.log.submit(write);
-        }
-        if !effects.apply.is_empty() {
-            self.count(&effects.apply);
-            let items = effects.apply;
-            let awaited = self.seed.kind == PayloadKind::Config || items.iter().any(is_awaited);
-            let work = ApplyCommand::Work { group, generation: self.generation, items };
-            if awaited {
-                self.seed.apply.push(work);
-            } else {
-                self.apply_unhurried = true;
-                self.seed.apply.push_unhurried(work);
-            }
-        }
-        if !effects.answers.is_empty() {
-            self.seed.shared.deliver_all(effects.answers);
-        }
-        self.metrics.messages_rejected.increment(effects.rejected);
-        if effects.leased > 0 {
-            self.seed.shared.requests.served_on_leases.fetch_add(effects.leased, Relaxed);
-        }
-        for alarm in effects.alarms {
-            self.alarmed(&alarm);
-        }
-        for needed in effects.snapshots {
-            self.send_snapshot(needed, context);
-        }
-        for fetch in effects.fetches {
-            self.fetch(fetch, context);
-        }
-        if let Some(membership) = effects.membership {
-            let version = self.table_version();
-            tracing::info!(%group, version, ?membership, "membership changed");
-            self.set_line(Line::In(self.line.era().max(membership.era)));
-            if let Some(core) = &mut self.core {
-                core.voters = membership.voters;
-                self.seed.board.belongs.store(core.belongs(self.seed.shared.node), Relaxed);
-                self.seed.shared.life.lead_changes.fetch_add(1, Relaxed);
-            }
-            self.median = None;
-        }
-        for Leaver { node, disk, request } in effects.farewells {
-            let farewell = PeerMessage::Farewell { group, disk, request };
-            // Lost: it asks again.
-            let _ = self.seed.shared.peers.control(node, &farewell);
-        }
-        for (offer, wanted) in effects.offers {
-            self.offered(&offer, wanted, context);
-        }
-        if let Some(lead) = effects.lead {
-            if lead.role != Role::Leader {
-                self.seed.shared.transfers.lead_lost(group);
-            }
-            self.seed.board.set_given_by(self.core.as_ref().and_then(|c| c.driver.lead_given_by()));
-            self.publish(lead);
-            if lead.role == Role::Leader {
-                self.tell_those_left_behind();
-            }
-            self.metrics.lead_changes.increment(1);
-            self.metrics.leads.set(f64::from(u8::from(lead.role == Role::Leader)));
-            tracing::info!(
-                %group, role = %lead.role, term = %lead.term,
-                leader = lead.leader.map(|node| node.0), "lead changed"
-            );
-        }
-    }
-
-    /// Somebody has forgotten what he promised.
-    fn alarmed(&self, alarm: &raft::StepError) {
-        let (seed, group) = (&self.seed, self.seed.group);
-        match alarm {
-            raft::StepError::LogForgotten(_) if seed.board.belongs.load(Relaxed) => {
-                old_disk::begin_anew(&seed.shared, &seed.log, Reach::default());
-            }
-            // Who waits to be let in is taken for the one that was here before it.
-            raft::StepError::LogForgotten(_) => {}
-            _ => {
-                seed.board.contradicted.store(seed.shared.mono().0.max(1), Relaxed);
-                if let Some(unsaid) = self.contradictions.again() {
-                    tracing::error!(
-                        %group, unsaid,
-                        "the group has gone on without writes that it had acknowledged: {alarm}. This replica \
-                         keeps them, and cannot follow. Either bring back a node that has them too; or give them \
-                         up: start this node with an empty data directory"
-                    );
-                }
-            }
-        }
-    }
-
     pub(super) fn set_line(&mut self, line: Line) {
         self.line = line;
         self.seed.board.set_era(line.era());
-    }
-
-    fn count(&self, items: &[ApplyItem]) {
-        for item in items {
-            if let ApplyItem::Entries(entries) = item {
-                let proposed = entries.iter().filter(|(_, routes)| !routes.is_empty());
-                let (mut count, mut units) = (0, 0);
-                for (_, routes) in proposed {
-                    count += 1;
-                    units += routes.len() as u64;
-                }
-                self.metrics.proposals.increment(count);
-                self.metrics.proposed_units.increment(units);
-            }
-        }
-    }
-
-    /// Reads old entries back, on a thread that may block.
-    fn fetch(&self, fetch: raft::Fetch, context: &mut Context<Self>) {
-        let (reader, group, generation) =
-            (self.seed.log.reader(), self.seed.group, self.generation);
-        let (addr, peer) = (context.address(), fetch.to);
-        tokio::task::spawn_blocking(move || {
-            let entries = reader
-                .read(group, fetch.from_index, fetch.bytes_max)
-                .unwrap_or_else(|error| {
-                    tracing::warn!(%group, from = %fetch.from_index, "cannot read the log back: {error}");
-                    Vec::new()
-                });
-            addr.do_send(Event::Fetched { generation, peer, entries }.into());
-        });
     }
 }
 
 fn core_observes(core: Option<&Core>) -> bool {
     core.is_some_and(|core| core.driver.can_observe())
-}
-
-/// Whether somebody waits for this work, or it is so large that it should not wait for other work.
-fn is_awaited(item: &ApplyItem) -> bool {
-    match item {
-        ApplyItem::Reads { .. } | ApplyItem::LeadEnded => true,
-        ApplyItem::Ahead(_) | ApplyItem::LeadBegan(_) => false,
-        ApplyItem::Entries(entries) => {
-            let bytes = entries.iter().map(|(entry, _)| entry.data.len()).sum::<usize>();
-            bytes > UNHURRIED_BYTES_MAX || entries.iter().any(|(_, routes)| !routes.is_empty())
-        }
-    }
-}
-
-/// Why a replica could not be built.
-enum BuildError {
-    /// It may go better another time.
-    Again(String),
-    /// It never will on this disk: the log does not hold what the replica has promised.
-    Final(String),
-    /// The log has lost something. The disk by which the replica is known, as far as can be told.
-    Forgotten(Incarnation),
-    /// The group was recovered without it, and is in this era. The disk by which it was known.
-    LeftBehind(Era, Incarnation),
-}
-
-impl From<String> for BuildError {
-    fn from(trouble: String) -> Self {
-        Self::Again(trouble)
-    }
-}
-
-/// Makes sure that the replica lives in the log, and answers the disk by which it is known if that is not the
-/// node's. One that lived here before is born as somebody else, who has promised nothing: without members, so
-/// that it takes no part until its group has let it in.
-async fn live(seed: &GroupSeed, generation: Generation) -> Result<Option<Incarnation>, BuildError> {
-    let group = seed.group;
-    match seed.log.standing(group).await? {
-        (wal::Standing::Alive, identity) => Ok(identity),
-        (wal::Standing::Damaged, identity) => {
-            Err(BuildError::Forgotten(identity.unwrap_or(seed.disk)))
-        }
-        (wal::Standing::Unknown, _) => {
-            seed.log.born(group, generation, seed.founders.clone(), None).await?;
-            Ok(None)
-        }
-        (wal::Standing::Dead, _) => {
-            seed.apply.reset(group, RowGeneration(0)).await?;
-            let random = getrandom::u64().map_err(|error| error.to_string())?;
-            let identity = Some(Incarnation(random.max(1)));
-            let nobody = raft::Membership::default();
-            seed.log.born(group, generation, nobody, identity).await?;
-            Ok(identity)
-        }
-    }
-}
-
-/// Recovers the log and the state, and puts a driver on top.
-async fn build(seed: GroupSeed, generation: Generation) -> Result<Core, BuildError> {
-    let group = seed.group;
-    let identity = live(&seed, generation).await?;
-    let disk = identity.unwrap_or(seed.disk);
-    let founders = match identity {
-        None => seed.founders.clone(),
-        Some(_) => raft::Membership::default(),
-    };
-    let opened = seed.apply.open(group, generation, seed.birth.clone(), founders).await?;
-    let applied = opened.applied.index;
-    let recovered = seed.log.recover(group, applied).await?;
-    let recovered =
-        recovered.ok_or_else(|| "the log has lost a group that it just took".to_owned())?;
-    if let Some(era) = recovered.left_behind {
-        return Err(BuildError::LeftBehind(era, disk));
-    }
-    let mut recovered = finish_install(&seed, generation, &opened, recovered).await?;
-    if opened.applied.index < recovered.base.index {
-        // Its log starts behind its state: only a snapshot can help. It votes, and asks for one.
-        tracing::warn!(
-            %group, applied = %opened.applied.index, log = %recovered.base.index,
-            "the state is older than the log's start; waiting for a snapshot from the leader"
-        );
-    }
-    if opened.applied.index > recovered.last {
-        // Only what was synced is applied: the tail that looked torn was damaged.
-        tracing::error!(
-            %group, applied = %opened.applied.index, log = %recovered.last,
-            "the state is ahead of the log's end: the log has lost entries. Look after this disk"
-        );
-        return Err(BuildError::Forgotten(disk));
-    }
-    let node = seed.shared.node;
-    let random = getrandom::u64().map_err(|error| error.to_string())?;
-    let budgets = &seed.shared.budgets;
-    let mut config = raft::Config::new(node, random);
-    config.uncommitted_bytes_max = budgets.uncommitted;
-    config.inflight_bytes_max = budgets.inflight;
-    config.tail_bytes_max = budgets.log_tail;
-    config.apply_bytes_max = budgets.apply;
-    config.apply_inflight_bytes_max = 4 * budgets.apply;
-    // Followers serve no reads, so they need not hear of each commit at once.
-    config.eager_commit = false;
-    config.quiet_ticks = Some(limits::QUIET_TICKS);
-    config.observer = seed.observer;
-    config.promotion_lag_max = Some(limits::PROMOTION_LAG_MAX);
-    config.disk = Some(disk);
-    if seed.shared.requests.on_leases.load(Relaxed) {
-        let millis = u64::try_from(limits::LEASE.as_millis()).expect("a lease is short");
-        config.lease = Some(raft::Lease { millis });
-    }
-    let sizes = std::mem::take(&mut recovered.sizes);
-    let restored = restored(recovered, opened.applied.index, opened.membership.clone());
-    let (line, voters) = (Line::of(&restored), restored.membership.voters.clone());
-    let mut raft =
-        Raft::new(config, restored).map_err(|error| BuildError::Final(error.to_string()))?;
-    if seed.preferred {
-        // At birth, and after a start of the whole cluster, leads begin where they belong. A leader that
-        // is there is heard long before this.
-        raft.set_election_timeout(limits::ELECTION_TICKS / 2);
-    }
-    let driver = Driver::new(group, node, generation, seed.kind, raft, opened.applied, &sizes);
-    let intake = Intake::new(group, opened.newest_rows);
-    Ok(Core { driver, line, voters, intake, opened, disk })
-}
-
-/// A snapshot whose rows are installed but whose mark did not reach the log before a crash.
-async fn finish_install(
-    seed: &GroupSeed,
-    generation: Generation,
-    opened: &Opened,
-    recovered: RecoveredGroup,
-) -> Result<RecoveredGroup, String> {
-    match &opened.installed {
-        Some(meta) if !goes_with(&recovered, meta) => {
-            seed.log.mark_installed(seed.group, generation, meta.clone()).await?;
-            let again = seed.log.recover(seed.group, opened.applied.index).await?;
-            again.ok_or_else(|| "the log has lost a group that it just took".to_owned())
-        }
-        _ => Ok(recovered),
-    }
-}
-
-/// A future whose panic is an error.
-async fn futures_catch<T>(work: impl Future<Output = T>) -> Result<T, String> {
-    let mut work = std::pin::pin!(work);
-    std::future::poll_fn(|context| match guarded(|| work.as_mut().poll(context)) {
-        Ok(poll) => poll.map(Ok),
-        Err(panicked) => std::task::Poll::Ready(Err(panicked.0)),
-    })
-    .await
 }
 
 impl Actor for GroupActor {

@@ -1,0 +1,152 @@
+//! From what is on disk to a driver.
+
+use super::{Core, GroupSeed};
+use crate::actors::apply::Opened;
+use crate::actors::group::driver::Driver;
+use crate::actors::group::era::Line;
+use crate::actors::group::intake::Intake;
+use crate::actors::group::recovered::{goes_with, restored};
+use crate::actors::supervision::guarded;
+use crate::ids::{Era, Generation, Incarnation};
+use crate::limits;
+use crate::raft::{self, Raft};
+use crate::rows::RowGeneration;
+use crate::store::wal::{self, RecoveredGroup};
+use std::sync::atomic::Ordering::Relaxed;
+
+/// Why a replica could not be built.
+pub(super) enum BuildError {
+    /// It may go better another time.
+    Again(String),
+    /// It never will on this disk: the log does not hold what the replica has promised.
+    Final(String),
+    /// The log has lost something. The disk by which the replica is known, as far as can be told.
+    Forgotten(Incarnation),
+    /// The group was recovered without it, and is in this era. The disk by which it was known.
+    LeftBehind(Era, Incarnation),
+}
+
+impl From<String> for BuildError {
+    fn from(trouble: String) -> Self {
+        Self::Again(trouble)
+    }
+}
+
+/// Makes sure that the replica lives in the log, and answers the disk by which it is known if that is not the
+/// node's. One that lived here before is born as somebody else, who has promised nothing: without members, so
+/// that it takes no part until its group has let it in.
+async fn live(seed: &GroupSeed, generation: Generation) -> Result<Option<Incarnation>, BuildError> {
+    let group = seed.group;
+    match seed.log.standing(group).await? {
+        (wal::Standing::Alive, identity) => Ok(identity),
+        (wal::Standing::Damaged, identity) => {
+            Err(BuildError::Forgotten(identity.unwrap_or(seed.disk)))
+        }
+        (wal::Standing::Unknown, _) => {
+            seed.log.born(group, generation, seed.founders.clone(), None).await?;
+            Ok(None)
+        }
+        (wal::Standing::Dead, _) => {
+            seed.apply.reset(group, RowGeneration(0)).await?;
+            let random = getrandom::u64().map_err(|error| error.to_string())?;
+            let identity = Some(Incarnation(random.max(1)));
+            let nobody = raft::Membership::default();
+            seed.log.born(group, generation, nobody, identity).await?;
+            Ok(identity)
+        }
+    }
+}
+
+/// Recovers the log and the state, and puts a driver on top.
+pub(super) async fn build(seed: GroupSeed, generation: Generation) -> Result<Core, BuildError> {
+    let group = seed.group;
+    let identity = live(&seed, generation).await?;
+    let disk = identity.unwrap_or(seed.disk);
+    let founders = match identity {
+        None => seed.founders.clone(),
+        Some(_) => raft::Membership::default(),
+    };
+    let opened = seed.apply.open(group, generation, seed.birth.clone(), founders).await?;
+    let applied = opened.applied.index;
+    let recovered = seed.log.recover(group, applied).await?;
+    let recovered =
+        recovered.ok_or_else(|| "the log has lost a group that it just took".to_owned())?;
+    if let Some(era) = recovered.left_behind {
+        return Err(BuildError::LeftBehind(era, disk));
+    }
+    let mut recovered = finish_install(&seed, generation, &opened, recovered).await?;
+    if opened.applied.index < recovered.base.index {
+        // Its log starts behind its state: only a snapshot can help. It votes, and asks for one.
+        tracing::warn!(
+            %group, applied = %opened.applied.index, log = %recovered.base.index,
+            "the state is older than the log's start; waiting for a snapshot from the leader"
+        );
+    }
+    if opened.applied.index > recovered.last {
+        // Only what was synced is applied: the tail that looked torn was damaged.
+        tracing::error!(
+            %group, applied = %opened.applied.index, log = %recovered.last,
+            "the state is ahead of the log's end: the log has lost entries. Look after this disk"
+        );
+        return Err(BuildError::Forgotten(disk));
+    }
+    let node = seed.shared.node;
+    let random = getrandom::u64().map_err(|error| error.to_string())?;
+    let budgets = &seed.shared.budgets;
+    let mut config = raft::Config::new(node, random);
+    config.uncommitted_bytes_max = budgets.uncommitted;
+    config.inflight_bytes_max = budgets.inflight;
+    config.tail_bytes_max = budgets.log_tail;
+    config.apply_bytes_max = budgets.apply;
+    config.apply_inflight_bytes_max = 4 * budgets.apply;
+    // Followers serve no reads, so they need not hear of each commit at once.
+    config.eager_commit = false;
+    config.quiet_ticks = Some(limits::QUIET_TICKS);
+    config.observer = seed.observer;
+    config.promotion_lag_max = Some(limits::PROMOTION_LAG_MAX);
+    config.disk = Some(disk);
+    if seed.shared.requests.on_leases.load(Relaxed) {
+        let millis = u64::try_from(limits::LEASE.as_millis()).expect("a lease is short");
+        config.lease = Some(raft::Lease { millis });
+    }
+    let sizes = std::mem::take(&mut recovered.sizes);
+    let restored = restored(recovered, opened.applied.index, opened.membership.clone());
+    let (line, voters) = (Line::of(&restored), restored.membership.voters.clone());
+    let mut raft =
+        Raft::new(config, restored).map_err(|error| BuildError::Final(error.to_string()))?;
+    if seed.preferred {
+        // At birth, and after a start of the whole cluster, leads begin where they belong. A leader that
+        // is there is heard long before this.
+        raft.set_election_timeout(limits::ELECTION_TICKS / 2);
+    }
+    let driver = Driver::new(group, node, generation, seed.kind, raft, opened.applied, &sizes);
+    let intake = Intake::new(group, opened.newest_rows);
+    Ok(Core { driver, line, voters, intake, opened, disk })
+}
+
+/// A snapshot whose rows are installed but whose mark did not reach the log before a crash.
+async fn finish_install(
+    seed: &GroupSeed,
+    generation: Generation,
+    opened: &Opened,
+    recovered: RecoveredGroup,
+) -> Result<RecoveredGroup, String> {
+    match &opened.installed {
+        Some(meta) if !goes_with(&recovered, meta) => {
+            seed.log.mark_installed(seed.group, generation, meta.clone()).await?;
+            let again = seed.log.recover(seed.group, opened.applied.index).await?;
+            again.ok_or_else(|| "the log has lost a group that it just took".to_owned())
+        }
+        _ => Ok(recovered),
+    }
+}
+
+/// A future whose panic is an error.
+pub(super) async fn futures_catch<T>(work: impl Future<Output = T>) -> Result<T, String> {
+    let mut work = std::pin::pin!(work);
+    std::future::poll_fn(|context| match guarded(|| work.as_mut().poll(context)) {
+        Ok(poll) => poll.map(Ok),
+        Err(panicked) => std::task::Poll::Ready(Err(panicked.0)),
+    })
+    .await
+}
