@@ -673,19 +673,23 @@ impl Command {
     #[must_use]
     pub fn buckets(&self) -> Vec<Bucket> {
         let mut buckets = Vec::new();
+        self.add_buckets(&mut buckets);
+        buckets
+    }
+
+    pub(super) fn add_buckets(&self, buckets: &mut Vec<Bucket>) {
         if let Self::Together { watched, commands } = self {
             buckets.extend(watched.iter().map(|(key, _)| bucket_of(key)));
-            buckets.extend(commands.iter().flat_map(Self::buckets));
-            return buckets;
+            return commands.iter().for_each(|command| command.add_buckets(buckets));
         }
+        let before = buckets.len();
         self.any_key(&mut |key| {
             buckets.push(bucket_of(key));
             false
         });
-        if buckets.is_empty() {
+        if buckets.len() == before {
             buckets.extend(self.bucket());
         }
-        buckets
     }
 
     /// Whether it may have keys of several buckets that must be together.

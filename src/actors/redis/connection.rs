@@ -342,7 +342,7 @@ impl Connection {
             Mode::Here if buckets.iter().any(|bucket| *bucket != buckets[0]) => {
                 Err(ReplyError::cross_slot())
             }
-            Mode::Cluster if !router.are_together(command) => Err(ReplyError::torn()),
+            Mode::Cluster if !router.are_together(&buckets) => Err(ReplyError::torn()),
             _ => Ok(()),
         }
     }

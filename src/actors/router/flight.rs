@@ -1,8 +1,10 @@
 //! The router itself: units in flight, where they were sent, and when they are sent again.
 
+mod answers;
 mod redirects;
 mod rests;
 mod roundabout;
+mod sweeps;
 #[cfg(test)]
 mod tests;
 
@@ -17,7 +19,6 @@ use crate::actors::peers::frames_of;
 use crate::actors::shared::Shared;
 use crate::actors::supervision::guarded;
 use crate::ids::{Bucket, GroupId, NodeId};
-use crate::kv::{Command, Reply, ReplyError};
 use crate::limits;
 use crate::net::message::{Answer, Outcome, PeerMessage, Refusal, Unit, UnitId, Work};
 use crate::net::quic::SendError;
@@ -27,24 +28,15 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
-use std::time::Duration;
 
-/// How often waiting units are looked through.
-const SWEEP: Duration = Duration::from_millis(20);
 /// The pause before a refused unit is sent again, milliseconds; it doubles up to the second figure.
 const RETRY_MILLIS: (u64, u64) = (5, 160);
-/// A forwarded unit without an answer is sent again after this long, milliseconds.
-const ANSWER_MILLIS: u64 = 2_000;
 /// A large unit takes its time: so many of its bytes are waited for a millisecond longer, before it is sent
 /// again and before it is given up. To send it again too early makes everything slower still.
 const BYTES_PER_MILLI: usize = 1_000;
-/// An observer's read without an answer is put to the leader after this long, milliseconds.
-const OBSERVER_MILLIS: u64 = 500;
 /// How long the cluster port waits for a group to have a leader, milliseconds: somewhat longer than an
 /// election takes, and shorter than the time-outs that clients usually have.
 const LEADERLESS_MILLIS: u64 = 1_500;
-/// The pause after a panic of the sweep.
-const SWEEP_PANICKED: Duration = Duration::from_secs(1);
 const _: () = assert!(crate::kv::parse::COMMAND_BYTES_MAX + 4096 < limits::UNIT_BYTES_MAX);
 /// The pause before a unit is sent again whose bucket is between two groups, milliseconds.
 const MOVING_MILLIS: u64 = 5;
@@ -273,12 +265,12 @@ impl Router {
         inner.level()
     }
 
-    /// Whether one group has all keys of a command, as far as this node knows.
+    /// Whether one group has all these buckets, as far as this node knows.
     #[must_use]
-    pub fn are_together(&self, command: &Command) -> bool {
+    pub fn are_together(&self, buckets: &[Bucket]) -> bool {
         let mut inner = self.0.borrow_mut();
         inner.refresh();
-        !inner.is_torn(command)
+        !inner.are_apart(buckets)
     }
 
     /// The largest value that may be stored, bytes.
@@ -378,61 +370,6 @@ impl Router {
             router.guarded("what is to be sent", Inner::flush);
             router.schedule_sweep();
         });
-    }
-
-    /// While a bucket is between two groups, nobody serves it: its units are looked after more often.
-    fn schedule_moving(&self) {
-        let mut inner = self.0.borrow_mut();
-        if inner.moving != Moving::Wanted {
-            return;
-        }
-        inner.moving = Moving::LookedAfter;
-        drop(inner);
-        let router = self.clone();
-        tokio::task::spawn_local(async move {
-            let ends =
-                |router: &Self| !router.0.borrow().flights.values().any(Flight::awaits_bucket);
-            loop {
-                tokio::time::sleep(Duration::from_millis(MOVING_MILLIS)).await;
-                if !router.guarded("units on the move", Inner::sweep) || ends(&router) {
-                    break;
-                }
-            }
-            router.0.borrow_mut().moving = Moving::None;
-        });
-    }
-
-    fn schedule_sweep(&self) {
-        let mut inner = self.0.borrow_mut();
-        if inner.sweeping || inner.flights.is_empty() {
-            return;
-        }
-        inner.sweeping = true;
-        drop(inner);
-        let router = self.clone();
-        tokio::task::spawn_local(async move {
-            let sweeping = Sweeping(router);
-            loop {
-                tokio::time::sleep(SWEEP).await;
-                if !sweeping.0.guarded("waiting units", Inner::sweep) {
-                    tokio::time::sleep(SWEEP_PANICKED).await;
-                }
-                if sweeping.0.0.borrow().flights.is_empty() {
-                    return;
-                }
-            }
-        });
-    }
-}
-
-/// Lets another sweep begin, however this one ends.
-struct Sweeping(Router);
-
-impl Drop for Sweeping {
-    fn drop(&mut self) {
-        if let Ok(mut inner) = self.0.0.try_borrow_mut() {
-            inner.sweeping = false;
-        }
     }
 }
 
@@ -695,156 +632,6 @@ impl Inner {
         }
     }
 
-    fn answered(&mut self, answer: Answer, now: MonoMillis) {
-        self.tried_way(&answer);
-        self.rouse_one(answer.unit);
-        let Some(flight) = self.flights.get_mut(&answer.unit) else {
-            return; // A second answer, or one that came after the deadline.
-        };
-        match answer.outcome {
-            Outcome::NotDone(refusal) => {
-                flight.open = flight.open.saturating_sub(1);
-                if let Some(named) = refusal.elsewhere() {
-                    self.asked_in_vain(answer.unit, named);
-                }
-                self.refused(answer.unit, refusal, now);
-            }
-            Outcome::Unknown => {
-                if flight.mode == Mode::Cluster && sessions_cover(&flight.work) {
-                    flight.place = Place::Waiting(now);
-                } else {
-                    self.settle(answer.unit, Outcome::Unknown);
-                }
-            }
-            Outcome::Done(replies) => {
-                flight.open = flight.open.saturating_sub(1);
-                let Some(replies) = self.redirected(answer.unit, replies, now) else { return };
-                let Some(flight) = self.flights.get(&answer.unit) else { return };
-                let has_copies = flight.open > 0 && flight.numbered.is_some();
-                if !self.renewed(answer.unit, &replies, now) {
-                    let replies = if has_copies { doubted(replies) } else { replies };
-                    self.settle(answer.unit, Outcome::Done(replies));
-                }
-            }
-        }
-    }
-
-    /// Numbers anew what the group did not carry out because of our session there (it holds too
-    /// many replies), of its time, or of where the bucket is. Only if no write of it was done and
-    /// no copy is on its way.
-    fn renewed(&mut self, id: UnitId, replies: &[Reply], now: MonoMillis) -> bool {
-        let Some(flight) = self.flights.get_mut(&id) else { return false };
-        let Some(group) = flight.numbered else { return false };
-        let whole = self.sessions.refused(group, &flight.work, replies, now) && flight.open == 0;
-        if whole {
-            self.sessions.withdraw(group, &mut flight.work);
-            flight.numbered = None;
-            self.pause(id, Refusal::Busy, now);
-        }
-        whole
-    }
-
-    /// A refusal is definite for the attempt it answers; an earlier attempt may still be on its way.
-    fn refused(&mut self, id: UnitId, refusal: Refusal, now: MonoMillis) {
-        let Some(flight) = self.flights.get_mut(&id) else { return };
-        flight.give_up_observer();
-        let own = self.shared.node;
-        let is_final = match refusal {
-            Refusal::DiskLow | Refusal::TooLarge => true,
-            // Its client goes there by itself.
-            Refusal::NotLeader(Some(leader)) => flight.mode == Mode::Here && leader != own,
-            _ => false,
-        };
-        if is_final {
-            let outcome = not_done(flight, refusal);
-            self.settle(id, outcome);
-            return;
-        }
-        self.pause(id, refusal, now);
-        if self.has_new_leader(id) {
-            self.send(id, now);
-        }
-    }
-
-    /// Whether a unit that waits could go to another node than the one that refused it.
-    fn has_new_leader(&self, id: UnitId) -> bool {
-        let Some(flight) = self.flights.get(&id) else { return false };
-        let leader = self.group(flight.target).and_then(|group| self.leader(group));
-        matches!(flight.refusal, Some(Refusal::NotLeader(_) | Refusal::Stopping))
-            && !flight.awaits_bucket()
-            && leader.is_some()
-            && leader != flight.asked
-    }
-
-    fn pause(&mut self, id: UnitId, refusal: Refusal, now: MonoMillis) {
-        let Some(flight) = self.flights.get_mut(&id) else { return };
-        flight.refusal = Some(refusal);
-        flight.place = Place::Waiting(MonoMillis(now.0 + flight.pause_millis));
-        flight.pause_millis = (flight.pause_millis * 2).min(RETRY_MILLIS.1);
-    }
-
-    fn sweep(&mut self) {
-        self.refresh();
-        let now = self.shared.mono();
-        let mut late = Vec::new();
-        let (mut due, mut slow) = (Vec::new(), Vec::new());
-        for (id, flight) in &self.flights {
-            if now >= flight.deadline {
-                late.push(*id);
-                continue;
-            }
-            match flight.place {
-                Place::Waiting(at) if now >= at || self.has_new_leader(*id) => due.push(*id),
-                Place::Sent(Destination::Peer(node), at) => {
-                    let leader = self.group(flight.target).and_then(|group| self.leader(group));
-                    let moved = leader.is_some_and(|leader| leader != node) && now.since(at) > 100;
-                    let late = now.since(at) > ANSWER_MILLIS + extra_millis(flight.bytes);
-                    if late {
-                        self.asked_in_vain(*id, None);
-                    }
-                    if moved || late {
-                        due.push(*id);
-                    }
-                }
-                Place::Sent(Destination::Through(node), at) if now.since(at) > ANSWER_MILLIS => {
-                    if let Some(group) = self.group(flight.target) {
-                        self.shared.finding.ways.tried(group, node, false);
-                    }
-                    due.push(*id);
-                }
-                // It may have lost its leader, or lag.
-                Place::Sent(Destination::Here(_), at)
-                    if flight.observer == Observer::Asked && now.since(at) > OBSERVER_MILLIS =>
-                {
-                    slow.push(*id);
-                }
-                Place::Waiting(_)
-                | Place::Sent(Destination::Here(_) | Destination::Through(_), _) => {}
-            }
-        }
-        for id in slow {
-            if let Some(flight) = self.flights.get_mut(&id) {
-                flight.give_up_observer();
-                due.push(id);
-            }
-        }
-        for id in late {
-            self.expire(id);
-        }
-        for id in due {
-            self.counters.retried();
-            self.send(id, now);
-        }
-        self.flush();
-    }
-
-    /// The deadline has passed: say what is known.
-    fn expire(&mut self, id: UnitId) {
-        let Some(flight) = self.flights.get(&id) else { return };
-        let outcome = not_done(flight, flight.refusal.unwrap_or(Refusal::NotLeader(None)));
-        self.settle(id, outcome);
-    }
-
     fn settle(&mut self, id: UnitId, outcome: Outcome) {
         let Some(flight) = self.flights.remove(&id) else { return };
         self.shared.give_request_bytes(flight.bytes);
@@ -864,19 +651,6 @@ fn timeout_millis() -> u64 {
     u64::try_from(limits::REQUEST_TIMEOUT.as_millis()).expect("a time-out is short")
 }
 
-/// Replies to a unit of which a copy is still on its way: what this one did not do, that one may.
-fn doubted(replies: Vec<Reply>) -> Vec<Reply> {
-    let doubt = |reply| match reply {
-        Reply::Error(error) if error.code == "TRYAGAIN" => {
-            let why = error.text.trim_end_matches(" (not done)");
-            let why = format!("{why}; an earlier copy of the request is still on its way");
-            Reply::Error(ReplyError::outcome_unknown(why))
-        }
-        reply => reply,
-    };
-    replies.into_iter().map(doubt).collect()
-}
-
 /// How much longer a unit of so many bytes may take.
 fn extra_millis(bytes: usize) -> u64 {
     (bytes / BYTES_PER_MILLI) as u64
@@ -885,22 +659,6 @@ fn extra_millis(bytes: usize) -> u64 {
 /// "Not done" is said only when no sending of it is left that could still be carried out.
 fn not_done(flight: &Flight, refusal: Refusal) -> Outcome {
     if flight.open > 0 && !flight.is_read { Outcome::Unknown } else { Outcome::NotDone(refusal) }
-}
-
-/// Whether sending it again can do no harm: reads, and writes under a session.
-fn sessions_cover(work: &Work) -> bool {
-    match work {
-        Work::Keys(asks) => asks.iter().all(|ask| !ask.command.is_write() || ask.session.is_some()),
-        // Changes name the version they were planned on, or are idempotent, as all steps of moves are.
-        Work::Change(_)
-        | Work::Query(_)
-        | Work::Steps(_)
-        | Work::Look(_)
-        | Work::Await(_)
-        | Work::Forget(_)
-        | Work::Piece(_)
-        | Work::Hold(_) => true,
-    }
 }
 
 /// How long a unit may rest where it was sent.

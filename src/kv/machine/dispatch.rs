@@ -142,7 +142,9 @@ impl Machine {
         watched: &[(Bytes, u64)],
         commands: &[Command],
     ) -> Answer {
-        for bucket in commands.iter().flat_map(Command::buckets) {
+        let mut buckets = Vec::with_capacity(commands.len());
+        commands.iter().for_each(|command| command.add_buckets(&mut buckets));
+        for bucket in buckets {
             self.buckets.served(bucket)?;
         }
         // Nobody would tell other groups of it.

@@ -3,7 +3,7 @@
 use super::super::gather::{Gather, Sink};
 use super::{Flight, Inner, MOVING_MILLIS, Mode, Moving, Place, RETRY_MILLIS, Target};
 use crate::ids::{Bucket, GroupId};
-use crate::kv::{Command, Redirect, Reply, ReplyError};
+use crate::kv::{Redirect, Reply, ReplyError};
 use crate::net::message::{Refusal, UnitId, Work};
 use crate::time::MonoMillis;
 use std::collections::BTreeMap;
@@ -34,7 +34,7 @@ impl Inner {
             _ => return Some(replies),
         };
         for (ask, reply) in asks.iter().zip(&mut replies) {
-            if elsewhere(reply) && self.is_torn(&ask.command) {
+            if elsewhere(reply) && self.are_apart(&ask.command.buckets()) {
                 *reply = ReplyError::torn().into();
             }
         }
@@ -89,9 +89,9 @@ impl Inner {
         None
     }
 
-    /// Whether its keys belong to several groups: each would send it on to another, for ever.
-    pub(super) fn is_torn(&self, command: &Command) -> bool {
-        let mut groups = command.buckets().into_iter().map(|bucket| self.owner(bucket));
+    /// Whether they belong to several groups: each would send a command on them on to another, for ever.
+    pub(super) fn are_apart(&self, buckets: &[Bucket]) -> bool {
+        let mut groups = buckets.iter().map(|bucket| self.owner(*bucket));
         groups.next().is_some_and(|first| groups.any(|group| group != first))
     }
 

@@ -1,8 +1,9 @@
 //! Tests of the router, with nobody at the other end.
 
+use super::sweeps::Sweeping;
 use super::*;
 use crate::actors::group::event::Lead;
-use crate::kv::{Command, ReplyError};
+use crate::kv::{Command, Reply, ReplyError};
 use crate::net::message::Ask;
 use crate::shard::{Table, local_plan};
 use bytes::Bytes;

@@ -1,0 +1,125 @@
+//! What follows from an answer: its unit is settled, or sent again.
+
+use super::{Inner, Mode, Place, RETRY_MILLIS, not_done};
+use crate::kv::{Reply, ReplyError};
+use crate::net::message::{Answer, Outcome, Refusal, UnitId, Work};
+use crate::time::MonoMillis;
+
+impl Inner {
+    pub(super) fn answered(&mut self, answer: Answer, now: MonoMillis) {
+        self.tried_way(&answer);
+        self.rouse_one(answer.unit);
+        let Some(flight) = self.flights.get_mut(&answer.unit) else {
+            return; // A second answer, or one that came after the deadline.
+        };
+        match answer.outcome {
+            Outcome::NotDone(refusal) => {
+                flight.open = flight.open.saturating_sub(1);
+                if let Some(named) = refusal.elsewhere() {
+                    self.asked_in_vain(answer.unit, named);
+                }
+                self.refused(answer.unit, refusal, now);
+            }
+            Outcome::Unknown => {
+                if flight.mode == Mode::Cluster && sessions_cover(&flight.work) {
+                    flight.place = Place::Waiting(now);
+                } else {
+                    self.settle(answer.unit, Outcome::Unknown);
+                }
+            }
+            Outcome::Done(replies) => {
+                flight.open = flight.open.saturating_sub(1);
+                let Some(replies) = self.redirected(answer.unit, replies, now) else { return };
+                let Some(flight) = self.flights.get(&answer.unit) else { return };
+                let has_copies = flight.open > 0 && flight.numbered.is_some();
+                if !self.renewed(answer.unit, &replies, now) {
+                    let replies = if has_copies { doubted(replies) } else { replies };
+                    self.settle(answer.unit, Outcome::Done(replies));
+                }
+            }
+        }
+    }
+
+    /// Numbers anew what the group did not carry out because of our session there (it holds too
+    /// many replies), of its time, or of where the bucket is. Only if no write of it was done and
+    /// no copy is on its way.
+    fn renewed(&mut self, id: UnitId, replies: &[Reply], now: MonoMillis) -> bool {
+        let Some(flight) = self.flights.get_mut(&id) else { return false };
+        let Some(group) = flight.numbered else { return false };
+        let whole = self.sessions.refused(group, &flight.work, replies, now) && flight.open == 0;
+        if whole {
+            self.sessions.withdraw(group, &mut flight.work);
+            flight.numbered = None;
+            self.pause(id, Refusal::Busy, now);
+        }
+        whole
+    }
+
+    /// A refusal is definite for the attempt it answers; an earlier attempt may still be on its way.
+    pub(super) fn refused(&mut self, id: UnitId, refusal: Refusal, now: MonoMillis) {
+        let Some(flight) = self.flights.get_mut(&id) else { return };
+        flight.give_up_observer();
+        let own = self.shared.node;
+        let is_final = match refusal {
+            Refusal::DiskLow | Refusal::TooLarge => true,
+            // Its client goes there by itself.
+            Refusal::NotLeader(Some(leader)) => flight.mode == Mode::Here && leader != own,
+            _ => false,
+        };
+        if is_final {
+            let outcome = not_done(flight, refusal);
+            self.settle(id, outcome);
+            return;
+        }
+        self.pause(id, refusal, now);
+        if self.has_new_leader(id) {
+            self.send(id, now);
+        }
+    }
+
+    /// Whether a unit that waits could go to another node than the one that refused it.
+    pub(super) fn has_new_leader(&self, id: UnitId) -> bool {
+        let Some(flight) = self.flights.get(&id) else { return false };
+        let leader = self.group(flight.target).and_then(|group| self.leader(group));
+        matches!(flight.refusal, Some(Refusal::NotLeader(_) | Refusal::Stopping))
+            && !flight.awaits_bucket()
+            && leader.is_some()
+            && leader != flight.asked
+    }
+
+    pub(super) fn pause(&mut self, id: UnitId, refusal: Refusal, now: MonoMillis) {
+        let Some(flight) = self.flights.get_mut(&id) else { return };
+        flight.refusal = Some(refusal);
+        flight.place = Place::Waiting(MonoMillis(now.0 + flight.pause_millis));
+        flight.pause_millis = (flight.pause_millis * 2).min(RETRY_MILLIS.1);
+    }
+}
+
+/// Replies to a unit of which a copy is still on its way: what this one did not do, that one may.
+fn doubted(replies: Vec<Reply>) -> Vec<Reply> {
+    let doubt = |reply| match reply {
+        Reply::Error(error) if error.code == "TRYAGAIN" => {
+            let why = error.text.trim_end_matches(" (not done)");
+            let why = format!("{why}; an earlier copy of the request is still on its way");
+            Reply::Error(ReplyError::outcome_unknown(why))
+        }
+        reply => reply,
+    };
+    replies.into_iter().map(doubt).collect()
+}
+
+/// Whether sending it again can do no harm: reads, and writes under a session.
+fn sessions_cover(work: &Work) -> bool {
+    match work {
+        Work::Keys(asks) => asks.iter().all(|ask| !ask.command.is_write() || ask.session.is_some()),
+        // Changes name the version they were planned on, or are idempotent, as all steps of moves are.
+        Work::Change(_)
+        | Work::Query(_)
+        | Work::Steps(_)
+        | Work::Look(_)
+        | Work::Await(_)
+        | Work::Forget(_)
+        | Work::Piece(_)
+        | Work::Hold(_) => true,
+    }
+}

@@ -1,0 +1,138 @@
+//! What follows from time: units that have waited are sent again, or given up.
+
+use super::{
+    Destination, Flight, Inner, MOVING_MILLIS, Moving, Observer, Place, Router, extra_millis,
+    not_done,
+};
+use crate::net::message::{Refusal, UnitId};
+use std::time::Duration;
+
+/// How often waiting units are looked through.
+const SWEEP: Duration = Duration::from_millis(20);
+/// The pause after a panic of the sweep.
+const SWEEP_PANICKED: Duration = Duration::from_secs(1);
+/// A forwarded unit without an answer is sent again after this long, milliseconds.
+const ANSWER_MILLIS: u64 = 2_000;
+/// An observer's read without an answer is put to the leader after this long, milliseconds.
+const OBSERVER_MILLIS: u64 = 500;
+
+impl Router {
+    /// While a bucket is between two groups, nobody serves it: its units are looked after more often.
+    pub(super) fn schedule_moving(&self) {
+        let mut inner = self.0.borrow_mut();
+        if inner.moving != Moving::Wanted {
+            return;
+        }
+        inner.moving = Moving::LookedAfter;
+        drop(inner);
+        let router = self.clone();
+        tokio::task::spawn_local(async move {
+            let ends =
+                |router: &Self| !router.0.borrow().flights.values().any(Flight::awaits_bucket);
+            loop {
+                tokio::time::sleep(Duration::from_millis(MOVING_MILLIS)).await;
+                if !router.guarded("units on the move", Inner::sweep) || ends(&router) {
+                    break;
+                }
+            }
+            router.0.borrow_mut().moving = Moving::None;
+        });
+    }
+
+    pub(super) fn schedule_sweep(&self) {
+        let mut inner = self.0.borrow_mut();
+        if inner.sweeping || inner.flights.is_empty() {
+            return;
+        }
+        inner.sweeping = true;
+        drop(inner);
+        let router = self.clone();
+        tokio::task::spawn_local(async move {
+            let sweeping = Sweeping(router);
+            loop {
+                tokio::time::sleep(SWEEP).await;
+                if !sweeping.0.guarded("waiting units", Inner::sweep) {
+                    tokio::time::sleep(SWEEP_PANICKED).await;
+                }
+                if sweeping.0.0.borrow().flights.is_empty() {
+                    return;
+                }
+            }
+        });
+    }
+}
+
+/// Lets another sweep begin, however this one ends.
+pub(super) struct Sweeping(pub(super) Router);
+
+impl Drop for Sweeping {
+    fn drop(&mut self) {
+        if let Ok(mut inner) = self.0.0.try_borrow_mut() {
+            inner.sweeping = false;
+        }
+    }
+}
+
+impl Inner {
+    pub(super) fn sweep(&mut self) {
+        self.refresh();
+        let now = self.shared.mono();
+        let mut late = Vec::new();
+        let (mut due, mut slow) = (Vec::new(), Vec::new());
+        for (id, flight) in &self.flights {
+            if now >= flight.deadline {
+                late.push(*id);
+                continue;
+            }
+            match flight.place {
+                Place::Waiting(at) if now >= at || self.has_new_leader(*id) => due.push(*id),
+                Place::Sent(Destination::Peer(node), at) => {
+                    let leader = self.group(flight.target).and_then(|group| self.leader(group));
+                    let moved = leader.is_some_and(|leader| leader != node) && now.since(at) > 100;
+                    let late = now.since(at) > ANSWER_MILLIS + extra_millis(flight.bytes);
+                    if late {
+                        self.asked_in_vain(*id, None);
+                    }
+                    if moved || late {
+                        due.push(*id);
+                    }
+                }
+                Place::Sent(Destination::Through(node), at) if now.since(at) > ANSWER_MILLIS => {
+                    if let Some(group) = self.group(flight.target) {
+                        self.shared.finding.ways.tried(group, node, false);
+                    }
+                    due.push(*id);
+                }
+                // It may have lost its leader, or lag.
+                Place::Sent(Destination::Here(_), at)
+                    if flight.observer == Observer::Asked && now.since(at) > OBSERVER_MILLIS =>
+                {
+                    slow.push(*id);
+                }
+                Place::Waiting(_)
+                | Place::Sent(Destination::Here(_) | Destination::Through(_), _) => {}
+            }
+        }
+        for id in slow {
+            if let Some(flight) = self.flights.get_mut(&id) {
+                flight.give_up_observer();
+                due.push(id);
+            }
+        }
+        for id in late {
+            self.expire(id);
+        }
+        for id in due {
+            self.counters.retried();
+            self.send(id, now);
+        }
+        self.flush();
+    }
+
+    /// The deadline has passed: say what is known.
+    fn expire(&mut self, id: UnitId) {
+        let Some(flight) = self.flights.get(&id) else { return };
+        let outcome = not_done(flight, flight.refusal.unwrap_or(Refusal::NotLeader(None)));
+        self.settle(id, outcome);
+    }
+}
