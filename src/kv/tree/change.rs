@@ -3,7 +3,7 @@
 use super::page::{
     BEGIN, Cut, INNER, LEAF, Page, Piece, cell, cells, has_several, pieces, put_child,
 };
-use super::search::{Seek, Step, child, child_of, place};
+use super::search::{Seek, child_at, child_of, place};
 use super::{LONE_BYTES_MAX, NODE_BYTES_MAX, NODE_BYTES_MIN, Nodes, Tree, Trunk};
 use crate::controls::{Control, active};
 use crate::kv::answer::{DamagedRow, Fault};
@@ -141,19 +141,16 @@ impl Work<'_, '_> {
         if page.first() == Some(&LEAF) {
             return Ok(self.change_leaf(page, count, seek, edges));
         }
-        let Step { cell, rank } = match seek {
-            Seek::Key(key) => {
-                let cell = child_of(page, key).ok_or(DamagedRow("collections"))?;
-                Step { cell, rank: 0 }
-            }
-            Seek::Rank(_) => child(page, seek)?,
+        let found = match seek {
+            Seek::Key(key) => child_of(page, key).map(|cell| (cell, seek)),
+            Seek::Rank(rank) => child_at(page, rank).map(|(cell, rank)| (cell, Seek::Rank(rank))),
         };
+        let (cell, seek) = found.ok_or(DamagedRow("collections"))?;
         let (place, number, held) = (cell.start..cell.end, cell.number, cell.count);
         let edges = Edges {
             first: edges.first && place.start == BEGIN,
             last: edges.last && place.end == page.len(),
         };
-        let seek = if let Seek::Rank(_) = seek { Seek::Rank(rank) } else { seek };
         let mut below = self.trunk.take(self.nodes, number)?;
         let size = below.len();
         let delta = self.descend(&mut below, held, seek, edges)?;

@@ -25,7 +25,7 @@ pub(in crate::kv) use change::Writer;
 pub(in crate::kv) use cursor::Cursor;
 use page::{BEGIN, Cell, LEAF, Page, Seen, cell, cells};
 pub(in crate::kv) use page::{number, put_number, put_text, text};
-use search::{Seek, Step, child, child_of, place};
+use search::{Seek, child_of, counted_child_of, place};
 pub(in crate::kv) use trunk::{Nodes, Trunk};
 
 /// A node that is larger is cut, unless it has one element.
@@ -130,7 +130,7 @@ impl<'a> Reader<'a> {
     pub(in crate::kv) fn rank(self, key: &[u8]) -> Result<(u64, bool), Fault> {
         let (mut page, mut before) = (self.tree.root.look(), 0);
         while page.first() != Some(&LEAF) {
-            let Step { cell, rank } = child(&page, Seek::Key(key))?;
+            let (cell, rank) = counted_child_of(&page, key).ok_or(DamagedRow("collections"))?;
             before += rank;
             page = self.trunk.look(self.nodes, cell.number)?;
         }

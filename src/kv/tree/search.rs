@@ -1,7 +1,6 @@
 //! Finds a key or a place within one node. Cells have no fixed length, so they are gone through in order.
 
 use super::page::{BEGIN, Cell, cell, cells, text};
-use crate::kv::answer::{DamagedRow, Fault};
 use std::cmp::Ordering;
 
 /// Where something is looked for, or done.
@@ -11,13 +10,6 @@ pub(super) enum Seek<'a> {
     Key(&'a [u8]),
     /// At the element with so many before it.
     Rank(u64),
-}
-
-/// A step from a node to a child.
-pub(super) struct Step<'a> {
-    pub(super) cell: Cell<'a>,
-    /// What is left of the rank; of a key, the elements before the child.
-    pub(super) rank: u64,
 }
 
 /// A key that others are compared with, mostly by their first bytes.
@@ -117,21 +109,23 @@ pub(super) fn child_of<'a>(page: &'a [u8], key: &[u8]) -> Option<Cell<'a>> {
     }
 }
 
-/// The child in which a place is.
-pub(super) fn child<'a>(page: &'a [u8], seek: Seek<'_>) -> Result<Step<'a>, Fault> {
+/// The same, and how many elements are before it.
+pub(super) fn counted_child_of<'a>(page: &'a [u8], key: &[u8]) -> Option<(Cell<'a>, u64)> {
+    let (sought, mut found, mut before) = (Sought::of(key), cell(page, BEGIN)?, 0);
+    while let Some(next) = cell(page, found.end).filter(|next| sought.compare(next.key).is_le()) {
+        (found, before) = (next, before + found.count);
+    }
+    Some((found, before))
+}
+
+/// The child in which a place is, and which place it is there.
+pub(super) fn child_at(page: &[u8], rank: u64) -> Option<(Cell<'_>, u64)> {
     let mut before = 0;
-    let step = match seek {
-        Seek::Key(key) => child_of(page, key).map(|cell| {
-            let earlier = cells(page, BEGIN).take_while(|other| other.start < cell.start);
-            Step { cell, rank: earlier.map(|other| other.count).sum() }
-        }),
-        Seek::Rank(rank) => cells(page, BEGIN).find_map(|cell| {
-            let step = Step { cell, rank: rank - before };
-            before += cell.count;
-            (rank < before || cell.end == page.len()).then_some(step)
-        }),
-    };
-    Ok(step.ok_or(DamagedRow("collections"))?)
+    cells(page, BEGIN).find_map(|cell| {
+        let found = (cell, rank - before);
+        before += cell.count;
+        (rank < before || cell.end == page.len()).then_some(found)
+    })
 }
 
 /// Where in a leaf of so many elements a place is, how many are before it, and whether the element there has
@@ -190,8 +184,9 @@ mod tests {
             for key in children.keys().chain(&others) {
                 let at = all.iter().rposition(|cell| cell.key <= key.as_slice()).unwrap_or(0);
                 let before: u64 = all[..at].iter().map(|cell| cell.count).sum();
-                let step = child(&page, Seek::Key(key)).unwrap();
-                prop_assert_eq!((step.cell.start, step.rank), (all[at].start, before));
+                let (counted, passed) = counted_child_of(&page, key).unwrap();
+                prop_assert_eq!((counted.start, passed), (all[at].start, before));
+                prop_assert_eq!(child_of(&page, key).unwrap().start, counted.start);
             }
         }
     }
