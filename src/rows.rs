@@ -15,11 +15,17 @@
 
 use crate::ids::{Bucket, Epoch, GroupId};
 use bytes::Bytes;
+use std::ops::Deref;
 
 /// What a state machine may do with its rows. Reads see all earlier writes of the same machine.
 pub trait Rows {
     /// The value of `key`, if it has one.
     fn get(&self, key: &[u8]) -> Option<Bytes>;
+
+    /// What `look` makes of that value, which is not copied for it. It must not come back to the rows.
+    fn look<T>(&self, key: &[u8], look: impl FnOnce(Glance<'_>) -> T) -> Option<T> {
+        self.get(key).map(|value| look(Glance::Shared(&value)))
+    }
 
     /// Calls `each` with the rows of `from..to` in order until it answers `false`.
     fn range(&self, from: &[u8], to: &[u8], each: &mut dyn FnMut(&[u8], &[u8]) -> bool);
@@ -32,6 +38,37 @@ pub trait Rows {
 
     /// Removes a row; removing nothing is fine.
     fn delete(&mut self, key: Vec<u8>);
+}
+
+/// A value while it is looked at.
+#[derive(Clone, Copy, Debug)]
+pub enum Glance<'a> {
+    /// Who keeps it has to copy it.
+    Lent(&'a [u8]),
+    /// It may be kept as it is.
+    Shared(&'a Bytes),
+}
+
+impl Glance<'_> {
+    /// Its bytes from there on, to be kept.
+    #[must_use]
+    pub fn keep_from(self, at: usize) -> Bytes {
+        match self {
+            Self::Lent(bytes) => Bytes::copy_from_slice(&bytes[at..]),
+            Self::Shared(bytes) => bytes.slice(at..),
+        }
+    }
+}
+
+impl Deref for Glance<'_> {
+    type Target = [u8];
+
+    fn deref(&self) -> &[u8] {
+        match self {
+            Self::Lent(bytes) => bytes,
+            Self::Shared(bytes) => bytes,
+        }
+    }
 }
 
 /// One life of a replica's whole state on this node; 0 is the group's control row.

@@ -243,8 +243,7 @@ impl Machine {
         let bucket = bucket_of(key);
         let epoch = self.buckets.get(bucket).expect("a bucket of a key").epoch;
         let row = self.layout.data(bucket, epoch, key_hash(&self.meta.hash_key, key), key);
-        let before = if fresh { None } else { rows.get(&row) };
-        let before = before.map(|value| Held::read(&value)).transpose()?;
+        let before = if fresh { None } else { rows.look(&row, Held::read).transpose()? };
         if let Some(deadline) = before.as_ref().and_then(Held::due) {
             rows.delete(self.layout.due(deadline, &row));
         }

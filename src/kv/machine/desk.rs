@@ -64,6 +64,9 @@ impl Desk {
 impl Machine {
     /// Writes down what has changed on the desk.
     pub(super) fn clear_desk(&mut self, rows: &mut impl Rows) {
+        if self.desk.bytes == 0 {
+            return;
+        }
         for (slot, entry) in std::mem::take(&mut self.desk).keys.into_values() {
             let (is_changed, is_replaced) = entry.changes();
             if !is_changed {

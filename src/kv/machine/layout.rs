@@ -22,7 +22,7 @@
 use super::fault::DamagedRow;
 use crate::ids::{Bucket, Epoch, GroupId};
 use crate::kv::keys::{Collection, Head};
-use crate::rows::{RowGeneration, bucket_prefix, meta_key, parts_prefix, prefix_end};
+use crate::rows::{Glance, RowGeneration, bucket_prefix, meta_key, parts_prefix, prefix_end};
 use crate::time::UnixMillis;
 use bytes::{BufMut, Bytes};
 
@@ -219,11 +219,11 @@ pub(super) fn deadline_of(row: &[u8]) -> Result<(Option<UnixMillis>, usize), Dam
 }
 
 impl Held {
-    /// Reads a data row's value without copying it.
-    pub(super) fn read(row: &Bytes) -> Result<Self, DamagedRow> {
-        let (deadline, before) = deadline_of(row)?;
+    /// Reads a data row's value.
+    pub(super) fn read(row: Glance<'_>) -> Result<Self, DamagedRow> {
+        let (deadline, before) = deadline_of(&row)?;
         let is_collection = row[0] & IS_COLLECTION != 0;
-        Ok(Self { deadline, is_collection, value: row.slice(before..) })
+        Ok(Self { deadline, is_collection, value: row.keep_from(before) })
     }
 
     /// Bytes of the value, of a collection with its nodes.
@@ -287,13 +287,13 @@ mod tests {
                 let capacity = row.capacity();
                 row.extend_from_slice(b"value");
                 assert_eq!(row.capacity(), capacity, "one allocation");
-                let held = Held::read(&Bytes::from(row)).unwrap();
+                let held = Held::read(Glance::Lent(&row)).unwrap();
                 let value = Bytes::from_static(b"value");
                 assert_eq!(held, Held { deadline, is_collection, value });
             }
         }
         for row in [&b""[..], b"\x04v", b"\x01short", b"\x03short"] {
-            assert!(Held::read(&Bytes::copy_from_slice(row)).is_err());
+            assert!(Held::read(Glance::Lent(row)).is_err());
         }
     }
 }

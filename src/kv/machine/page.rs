@@ -10,7 +10,7 @@ use crate::kv::migration::{
     Item, Mark, MoveId, MoveLook, MoveRefusal, MoveSight, Outgoing, OutgoingPhase, Page, PartPlace,
     Place, Progress, Ranges,
 };
-use crate::rows::Rows;
+use crate::rows::{Glance, Rows};
 use bytes::Bytes;
 
 /// Items of one page.
@@ -331,8 +331,8 @@ impl Machine {
                 let epoch = self.buckets.get(place.bucket).unwrap_or_default().epoch;
                 let row = self.layout.data(place.bucket, epoch, place.hash, &place.key);
                 let key = place.key.clone();
-                let item = match rows.get(&row) {
-                    Some(value) => item_of_row(key, Held::read(&value)?),
+                let item = match rows.look(&row, Held::read) {
+                    Some(held) => item_of_row(key, held?),
                     None => Item::Gone { key },
                 };
                 (Some(item), mark)
@@ -367,7 +367,7 @@ fn take_row(row: &[u8], value: &[u8], filling: &mut Filling) -> Result<bool, Dam
     if !filling.fits(key.len() + value.len() + 24) {
         return Ok(true);
     }
-    let held = Held::read(&Bytes::copy_from_slice(value))?;
+    let held = Held::read(Glance::Lent(value))?;
     filling.push(item_of_row(Bytes::copy_from_slice(key), held));
     Ok(false)
 }

@@ -8,7 +8,7 @@ use crate::database::split;
 use crate::ids::{Bucket, Epoch};
 use crate::kv::functions::HOME;
 use crate::kv::types::Out;
-use crate::rows::{Rows, bucket_prefix};
+use crate::rows::{Glance, Rows, bucket_prefix};
 use bytes::Bytes;
 use std::cell::Cell;
 use std::collections::BTreeMap;
@@ -108,7 +108,7 @@ impl Machine {
         database: &mut Option<u8>,
         out: &mut Out<'_>,
     ) -> Result<bool, Fault> {
-        let held = Held::read(&value)?;
+        let held = Held::read(Glance::Shared(&value))?;
         if !held.is_live(self.meta.time) {
             return Ok(false);
         }

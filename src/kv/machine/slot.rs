@@ -130,7 +130,7 @@ impl Machine {
         row: Vec<u8>,
         key_bytes: usize,
     ) -> Result<Slot, DamagedRow> {
-        let held = rows.get(&row).map(|value| Held::read(&value)).transpose()?;
+        let held = rows.look(&row, Held::read).transpose()?;
         let stored = held.as_ref().map(Stored::of).transpose()?;
         let live = held.filter(|held| held.is_live(self.meta.time));
         let presence = match (&live, stored) {
@@ -334,8 +334,7 @@ impl Machine {
         key_bytes: u64,
         deadline: UnixMillis,
     ) -> Result<bool, DamagedRow> {
-        let Some(value) = rows.get(&data_row) else { return Ok(false) };
-        let held = Held::read(&value)?;
+        let Some(held) = rows.look(&data_row, Held::read).transpose()? else { return Ok(false) };
         // A collection's may have been postponed.
         let is_over = held.is_collection && held.deadline.is_some() && !held.is_live(deadline);
         let has_fields_due = held.due() != held.deadline && held.due() <= Some(self.meta.time);

@@ -110,7 +110,7 @@ impl Machine {
         data_row: &[u8],
         time: UnixMillis,
     ) -> Result<bool, DamagedRow> {
-        let held = rows.get(data_row).map(|value| Held::read(&value)).transpose()?;
+        let held = rows.look(data_row, Held::read).transpose()?;
         let due = held.filter(|held| held.is_collection).and_then(|held| held.due());
         let is_due = due.is_some_and(|due| due <= time);
         if is_due {

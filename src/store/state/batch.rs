@@ -9,6 +9,7 @@
 
 use super::key::head_of;
 use crate::ids::{GroupId, Index};
+use crate::rows::Glance;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -64,12 +65,16 @@ impl<'a> Value<'a> {
         }
     }
 
-    pub(super) fn kept(self) -> Option<Bytes> {
+    pub(super) fn glance(self) -> Option<Glance<'a>> {
         match self {
             Self::Removed => None,
-            Self::Small(value) => Some(Bytes::copy_from_slice(value)),
-            Self::Large(value) => Some(value.clone()),
+            Self::Small(value) => Some(Glance::Lent(value)),
+            Self::Large(value) => Some(Glance::Shared(value)),
         }
+    }
+
+    pub(super) fn kept(self) -> Option<Bytes> {
+        self.glance().map(|value| value.keep_from(0))
     }
 }
 

@@ -21,7 +21,7 @@ use super::room::{OverlayRoom, Share};
 use super::store::{StateError, StateStore};
 use crate::ids::{GroupId, Index};
 use crate::limits;
-use crate::rows::Rows;
+use crate::rows::{Glance, Rows};
 use bytes::Bytes;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -351,16 +351,20 @@ impl Overlay {
 
 impl Rows for Overlay {
     fn get(&self, key: &[u8]) -> Option<Bytes> {
+        self.look(key, |value| value.keep_from(0))
+    }
+
+    fn look<T>(&self, key: &[u8], look: impl FnOnce(Glance<'_>) -> T) -> Option<T> {
         let known = self.cache.borrow_mut().find(key);
         if let Some(id) = known {
-            return self.cache.borrow().row(id).value().kept();
+            return self.cache.borrow().row(id).value().glance().map(look);
         }
         let value = self.store.get(key).map_err(|error| self.error.set(error)).ok()?;
         if is_key(key) && value.as_ref().map_or(0, Bytes::len) <= READ_BYTES_MAX {
             self.cache.borrow_mut().add(key, Value::of(value.as_ref()), BatchNumber(0));
             self.shrink();
         }
-        value
+        value.as_ref().map(Glance::Shared).map(look)
     }
 
     fn range(&self, from: &[u8], to: &[u8], each: &mut dyn FnMut(&[u8], &[u8]) -> bool) {
