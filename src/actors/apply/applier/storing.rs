@@ -28,11 +28,14 @@ impl<S: ApplySink> Applier<S> {
     pub(super) fn freeze_if_due(&mut self, now: MonoMillis) {
         let can_wait = |wanted: &AfterFreeze| matches!(wanted, AfterFreeze::Persist(None));
         let is_awaited = self.overlay.is_full() || !self.after_freeze.iter().all(can_wait);
+        // A persist begins a freeze, and does not hurry its steps.
         let is_asked = !self.after_freeze.is_empty() && (is_awaited || !self.overlay.is_freezing());
-        let due = is_asked
-            || self.overlay.has_much()
-            || (self.overlay.has_active() && now.since(self.frozen_at) >= self.freeze_millis());
-        if due && (!is_awaited && self.overlay.freeze_ahead(FREEZE_STEP_BYTES) || self.freeze()) {
+        let is_old = self.overlay.has_active() && now.since(self.frozen_at) >= self.freeze_millis();
+        if !(is_asked || is_old || self.overlay.has_much()) {
+            return;
+        }
+        let has_steps_left = !is_awaited && self.overlay.freeze_ahead(FREEZE_STEP_BYTES);
+        if has_steps_left || self.freeze() {
             self.frozen_at = now;
         }
     }
