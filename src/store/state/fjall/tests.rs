@@ -148,6 +148,22 @@ fn a_store_of_an_earlier_version_keeps_its_rows_and_writes_partitions_from_then_
     }
 }
 
+#[test]
+fn a_store_with_a_whole_index_below_level_0_has_all_of_the_cache_for_blocks() {
+    let (dir, options) = (tempfile::tempdir().expect("a folder"), FjallOptions::default());
+    let store = open(dir.path());
+    assert_eq!(store.database.cache_capacity(), options.block_cache_bytes());
+    let (chance, model) = (&mut Chance::seeded(8), &mut Model::new());
+    write(&store, FEW, chance, model);
+    store.rows.rotate_memtable_and_wait().expect("flushes");
+    // Tables of level 0 have no partitions.
+    store.rows.tree.compact(Arc::new(lsm_tree::compaction::MoveDown(0, 1)), 0).expect("moves");
+    drop(store);
+    let store = open(dir.path());
+    assert_eq!(store.database.cache_capacity(), options.cache_bytes);
+    check(store.view().as_ref(), model);
+}
+
 /// A backup keeps one for hours.
 #[test]
 fn a_view_keeps_nothing_that_comes_after_it() {
