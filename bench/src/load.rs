@@ -19,6 +19,8 @@ pub const VALUE_BYTES: usize = 128;
 const GRACE: Duration = Duration::from_secs(5);
 /// Pause before a broken connection is made anew.
 const RECONNECT: Duration = Duration::from_millis(100);
+/// So many late pipelines go together at most: replies are read only when all is written.
+const DUE_MAX: u32 = 100;
 
 /// One load.
 #[derive(Clone)]
@@ -50,7 +52,7 @@ pub enum Rate {
     Highest,
     /// One that is late goes on at once, and does not make up for it.
     AtMost(f64),
-    /// One that is late makes up for it, and its requests count from when they were due.
+    /// An open loop: one that is late sends all that is due together, and each counts from when it was due.
     Steady(f64),
 }
 
@@ -68,6 +70,25 @@ impl Load {
             threads: 1,
             rate: Rate::Highest,
         }
+    }
+
+    /// Since when each of the pipelines counts that a connection sends now. Says when the next is due.
+    fn due(
+        &self,
+        next: &mut Instant,
+        now: Instant,
+    ) -> impl ExactSizeIterator<Item = Instant> + use<> {
+        let pace = self.pace().unwrap_or_default();
+        let (first, count) = match self.rate {
+            Rate::Steady(_) => (*next, 1 + (now - *next).div_duration_f64(pace) as u32),
+            Rate::Highest | Rate::AtMost(_) => (now, 1),
+        };
+        let count = count.min(DUE_MAX);
+        *next += pace * count;
+        if let Rate::AtMost(_) = self.rate {
+            *next = now.max(*next);
+        }
+        (0..count).map(move |number| first + pace * number)
     }
 
     /// How often each connection sends its next pipeline, if the rate is limited.
@@ -242,19 +263,19 @@ async fn connection(
     span: Span,
     tally: &RefCell<Outcome>,
 ) {
-    let mut keys = vec![0; load.pipeline * load.op.numbers()];
+    let mut keys = Vec::new();
     // Connections begin at different times.
     let mut next = Instant::now() + load.pace().unwrap_or_default().mul_f64(fastrand::f64());
     loop {
-        let due = matches!(load.rate, Rate::Steady(_)).then_some(next);
-        if let Some(pace) = load.pace() {
+        if load.pace().is_some() {
             tokio::time::sleep_until(next.into()).await;
-            next = (next + pace).max(due.unwrap_or_else(Instant::now));
         }
         let sent = Instant::now();
         if sent >= span.end {
             return;
         }
+        let due = load.due(&mut next, sent);
+        let requests = due.len() * load.pipeline;
         let Some(open) = &mut session else {
             match Session::connect(protocol, address, load.value_bytes).await {
                 Ok(made) => session = Some(made),
@@ -265,7 +286,8 @@ async fn connection(
             }
             continue;
         };
-        keys.fill_with(|| fastrand::u64(..load.keys));
+        keys.clear();
+        keys.resize_with(requests * load.op.numbers(), || fastrand::u64(..load.keys));
         let outcome = open.call(load.op, &keys, values).await;
         let answered = Instant::now();
         let mut tally = tally.borrow_mut();
@@ -275,16 +297,15 @@ async fn connection(
                     tally.fail(errors, || format!("{address}: an error reply"));
                 }
                 if answered >= span.start && answered <= span.end {
-                    tally.done += load.pipeline.saturating_sub(errors) as u64;
+                    tally.done += requests.saturating_sub(errors) as u64;
                 }
                 // Latencies of requests begun in time count even if they end late: a stall must show.
-                if sent >= span.start {
-                    let micros = (answered - due.unwrap_or(sent)).as_micros() as u64;
-                    tally.latency.saturating_record(micros.max(1));
+                for due in due.filter(|_| sent >= span.start) {
+                    tally.latency.saturating_record(((answered - due).as_micros() as u64).max(1));
                 }
             }
             Err(error) => {
-                tally.fail(load.pipeline, || format!("{address}: {error:#}"));
+                tally.fail(requests, || format!("{address}: {error:#}"));
                 session = None;
             }
         }
@@ -339,4 +360,22 @@ pub async fn fill_by(
         done??;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_an_open_loop_makes_up_for_being_late() {
+        let begun = Instant::now();
+        // When what is sent after 3.5 s counts from, and when the next is due; a request a second.
+        let late = |rate| {
+            let (load, mut next) = (Load { rate, ..Load::highest(Op::Set, 1, 1) }, begun);
+            let due = load.due(&mut next, begun + Duration::from_millis(3_500));
+            Vec::from_iter(due.chain([next]).map(|at| (at - begun).as_millis()))
+        };
+        assert_eq!(late(Rate::Steady(1.0)), [0, 1_000, 2_000, 3_000, 4_000]);
+        assert_eq!(late(Rate::AtMost(1.0)), [3_500, 3_500]);
+    }
 }

@@ -1,5 +1,5 @@
-//! `tails`: how long the slowest writes take at a steady rate. The loop is open: a request counts from when it was
-//! due, so a stall shows in all that it holds up.
+//! `tails`: how long the slowest writes take at a steady rate. The loop is open: requests do not become fewer while
+//! replies are late, and each counts from when it was due, so a stall shows in all that it holds up.
 
 use std::time::Duration;
 
