@@ -27,7 +27,7 @@ const SHARE_MIN: f64 = 0.5;
 const RANGE_MILLIS_MAX: f64 = 2.0;
 const DEL_MILLIS_MAX: f64 = 5.0;
 const RISE_MILLIS_MAX: f64 = 10.0;
-/// By then no more than a tenth of the tables is left, and half of the memory that came with the set.
+/// By then no more than a tenth of the tables is left, and a quarter of the memory that came with the set.
 const BACK_WITHIN: Duration = Duration::from_secs(300);
 
 /// Options of `size`.
@@ -43,6 +43,9 @@ pub async fn run(place: &Place, &Options { members }: &Options) -> Result<bool> 
     let work = Work::create(place)?;
     let dev = Dev::start_with(&Programs::find(place)?, work.path(), &[]).await?;
     fill(&dev, "small", SMALL).await?;
+    let others = async || anyhow::Ok(p99(&dev.drive(&Load::highest(Op::Set, 8, SMALL)).await?));
+    // What they leave in memory has not come with the set.
+    others().await?;
     let node = dev.process(1)?;
     let empty = resident_bytes(node);
     fill(&dev, "large", members).await?;
@@ -50,7 +53,6 @@ pub async fn run(place: &Place, &Options { members }: &Options) -> Result<bool> 
     dev.wait_until_idle(BACK_WITHIN).await?;
     let range = p99(&dev.drive(&Load::highest(Op::Words(&["ZREVRANGE large 0 9"]), 1, 1)).await?);
 
-    let others = async || anyhow::Ok(p99(&dev.drive(&Load::highest(Op::Set, 8, SMALL)).await?));
     let usual = others().await?;
     let (tables, memory) = (dev.table_bytes(1), resident_bytes(node));
     ensure!(tables > 0, "node 1 has no tables: the set is too small to be measured");
@@ -63,7 +65,7 @@ pub async fn run(place: &Place, &Options { members }: &Options) -> Result<bool> 
         rounds.push(others().await? - usual);
     }
     let rise = rounds.iter().copied().fold(f64::MIN, f64::max);
-    let is_back = || resident_bytes(node) <= empty.midpoint(memory);
+    let is_back = || resident_bytes(node) <= empty + memory.saturating_sub(empty) / 4;
     while !is_back() && begun.elapsed() < BACK_WITHIN {
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
