@@ -6,24 +6,21 @@
 //! completions of this node's own threads are always accepted, since their number is bounded by
 //! the work handed out.
 
-mod building;
 mod effects;
 mod figures;
 
+use super::building::{BuildError, Core, GroupSeed, build, futures_catch};
 use super::caretaker::Wish;
 use super::driver::Driver;
 use super::era::Line;
 use super::event::{ApplyItem, Effects, Event, Lead, Now};
 use super::intake::Intake;
 use super::message::GroupMessage;
-use super::payload::PayloadKind;
-use crate::actors::apply::{ApplyInbox, Birth, Failure, Opened};
-use crate::actors::board::Board;
+use crate::actors::apply::Failure;
 use crate::actors::metrics::GroupMetrics;
 use crate::actors::outbox::Outbox;
-use crate::actors::shared::Shared;
 use crate::actors::supervision::{Restarts, guarded};
-use crate::ids::{Era, Generation, GroupId, Incarnation, NodeId};
+use crate::ids::{Era, Generation, Incarnation, NodeId};
 use crate::limits;
 use crate::net::message::{Answer, Outcome, Refusal};
 use crate::net::seldom::Seldom;
@@ -31,38 +28,9 @@ use crate::raft::{self, Role};
 use crate::rows::RowGeneration;
 use crate::time::{MonoMillis, UnixMillis};
 use actix::prelude::*;
-use building::{BuildError, build, futures_catch};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
-
-/// Everything a replica is built from, again and again.
-#[derive(Clone)]
-pub struct GroupSeed {
-    /// The group.
-    pub group: GroupId,
-    /// Its kind.
-    pub kind: PayloadKind,
-    /// What its state is at birth.
-    pub birth: Birth,
-    /// This node should lead the group.
-    pub preferred: bool,
-    /// Its members at birth, if this disk is among them; else none.
-    pub founders: raft::Membership,
-    /// The node's disk.
-    pub disk: Incarnation,
-    /// The node.
-    pub shared: Arc<Shared>,
-    /// The log thread.
-    pub log: crate::actors::threads::LogHandle,
-    /// The apply thread of the group.
-    pub apply: ApplyInbox,
-    /// What it publishes.
-    pub board: Arc<Board>,
-    /// It is a copy for reading, and no member.
-    pub observer: bool,
-}
 
 /// See the module's first lines.
 pub struct GroupActor {
@@ -100,23 +68,6 @@ pub struct GroupActor {
 
 /// The median of the voters' clocks is taken anew after this, milliseconds; until then it goes on by itself.
 const MEDIAN_MILLIS: u64 = 5;
-
-/// What a panic throws away.
-pub(super) struct Core {
-    pub(super) driver: Driver,
-    line: Line,
-    voters: Vec<NodeId>,
-    pub(super) intake: Intake,
-    pub(super) opened: Opened,
-    /// The disk by which the replica is known to its group.
-    disk: Incarnation,
-}
-
-impl Core {
-    fn belongs(&self, own: NodeId) -> bool {
-        self.driver.membership().holds(own, self.disk)
-    }
-}
 
 impl GroupActor {
     /// A replica that will be built when the actor starts.

@@ -2,7 +2,8 @@
 
 use crate::actors::apply::{ApplyInboxes, Birth};
 use crate::actors::board::{Board, Replica};
-use crate::actors::group::actor::{GroupActor, GroupSeed};
+use crate::actors::group::actor::GroupActor;
+use crate::actors::group::building::GroupSeed;
 use crate::actors::group::payload::PayloadKind;
 use crate::actors::secretary::SecretaryActor;
 use crate::actors::shared::Shared;

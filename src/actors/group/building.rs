@@ -1,18 +1,65 @@
 //! From what is on disk to a driver.
 
-use super::{Core, GroupSeed};
-use crate::actors::apply::Opened;
-use crate::actors::group::driver::Driver;
-use crate::actors::group::era::Line;
-use crate::actors::group::intake::Intake;
-use crate::actors::group::recovered::{goes_with, restored};
+use super::driver::Driver;
+use super::era::Line;
+use super::intake::Intake;
+use super::payload::PayloadKind;
+use super::recovered::{goes_with, restored};
+use crate::actors::apply::{ApplyInbox, Birth, Opened};
+use crate::actors::board::Board;
+use crate::actors::shared::Shared;
 use crate::actors::supervision::guarded;
-use crate::ids::{Era, Generation, Incarnation};
+use crate::ids::{Era, Generation, GroupId, Incarnation, NodeId};
 use crate::limits;
 use crate::raft::{self, Raft};
 use crate::rows::RowGeneration;
 use crate::store::wal::{self, RecoveredGroup};
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+
+/// Everything a replica is built from, again and again.
+#[derive(Clone)]
+pub struct GroupSeed {
+    /// The group.
+    pub group: GroupId,
+    /// Its kind.
+    pub kind: PayloadKind,
+    /// What its state is at birth.
+    pub birth: Birth,
+    /// This node should lead the group.
+    pub preferred: bool,
+    /// Its members at birth, if this disk is among them; else none.
+    pub founders: raft::Membership,
+    /// The node's disk.
+    pub disk: Incarnation,
+    /// The node.
+    pub shared: Arc<Shared>,
+    /// The log thread.
+    pub log: crate::actors::threads::LogHandle,
+    /// The apply thread of the group.
+    pub apply: ApplyInbox,
+    /// What it publishes.
+    pub board: Arc<Board>,
+    /// It is a copy for reading, and no member.
+    pub observer: bool,
+}
+
+/// What a panic throws away.
+pub(super) struct Core {
+    pub(super) driver: Driver,
+    pub(super) line: Line,
+    pub(super) voters: Vec<NodeId>,
+    pub(super) intake: Intake,
+    pub(super) opened: Opened,
+    /// The disk by which the replica is known to its group.
+    pub(super) disk: Incarnation,
+}
+
+impl Core {
+    pub(super) fn belongs(&self, own: NodeId) -> bool {
+        self.driver.membership().holds(own, self.disk)
+    }
+}
 
 /// Why a replica could not be built.
 pub(super) enum BuildError {
