@@ -1,6 +1,8 @@
 //! The group actor: a shell around the driver. It carries events in and effects out, survives panics by
 //! building the driver anew from the store, and decides nothing.
 //!
+//! A driver is made in `building`; what it decides is carried out in `effects`.
+//!
 //! Mailbox: `limits::GROUP_MAILBOX` messages, each a batch. When it is full, a peer's batch is dropped
 //! and counted (Raft sends again), a client's batch is answered "busy, not done" by whoever tried to send it;
 //! completions of this node's own threads are always accepted, since their number is bounded by

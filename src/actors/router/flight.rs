@@ -1,4 +1,6 @@
 //! The router itself: units in flight, where they were sent, and when they are sent again.
+//!
+//! A unit leaves from here, and goes on in `answers`, or in `sweeps` if none comes.
 
 mod answers;
 mod redirects;

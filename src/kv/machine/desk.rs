@@ -64,6 +64,7 @@ impl Desk {
 impl Machine {
     /// Writes down what has changed on the desk.
     pub(super) fn clear_desk(&mut self, rows: &mut impl Rows) {
+        // Every key on it counts. Each command on strings comes by here.
         if self.desk.bytes == 0 {
             return;
         }
