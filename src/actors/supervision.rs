@@ -9,6 +9,7 @@ use crate::limits;
 use crate::time::MonoMillis;
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::task::Poll;
 use std::time::Duration;
 
 /// A panic was caught; what it said.
@@ -27,6 +28,16 @@ pub(super) fn guarded<T>(work: impl FnOnce() -> T) -> Result<T, Panicked> {
             .or_else(|| payload.downcast_ref::<String>().cloned());
         Panicked(text.unwrap_or_else(|| "a panic without words".into()))
     })
+}
+
+/// The same for work that waits.
+pub(super) async fn guarded_future<T>(work: impl Future<Output = T>) -> Result<T, Panicked> {
+    let mut work = std::pin::pin!(work);
+    std::future::poll_fn(|context| match guarded(|| work.as_mut().poll(context)) {
+        Ok(poll) => poll.map(Ok),
+        Err(panicked) => Poll::Ready(Err(panicked)),
+    })
+    .await
 }
 
 /// The pause before the first restart; it doubles with each death in the window.

@@ -11,7 +11,7 @@
 mod effects;
 mod figures;
 
-use super::building::{BuildError, Core, GroupSeed, build, futures_catch};
+use super::building::{BuildError, Core, GroupSeed, build};
 use super::caretaker::Wish;
 use super::driver::Driver;
 use super::era::Line;
@@ -21,7 +21,7 @@ use super::message::GroupMessage;
 use crate::actors::apply::Failure;
 use crate::actors::metrics::GroupMetrics;
 use crate::actors::outbox::Outbox;
-use crate::actors::supervision::{Restarts, guarded};
+use crate::actors::supervision::{Panicked, Restarts, guarded, guarded_future};
 use crate::ids::{Era, Generation, Incarnation, NodeId};
 use crate::limits;
 use crate::net::message::{Answer, Outcome, Refusal};
@@ -116,8 +116,8 @@ impl GroupActor {
         }
         self.generation.0 += 1;
         let (seed, generation) = (self.seed.clone(), self.generation);
-        let building = async move { build(seed, generation).await };
-        let building = futures_catch(building).into_actor(self).map(move |built, actor, context| {
+        let building = guarded_future(build(seed, generation));
+        let building = building.into_actor(self).map(move |built, actor, context| {
             if actor.generation != generation {
                 return;
             }
@@ -136,7 +136,7 @@ impl GroupActor {
                 Ok(Err(BuildError::Again(trouble))) => {
                     actor.died(&format!("it cannot start: {trouble}"), context);
                 }
-                Err(words) => actor.died(&format!("it panicked: {words}"), context),
+                Err(Panicked(words)) => actor.died(&format!("it panicked: {words}"), context),
             }
         });
         context.spawn(building);

@@ -8,7 +8,6 @@ use super::recovered::{goes_with, restored};
 use crate::actors::apply::{ApplyInbox, Birth, Opened};
 use crate::actors::board::Board;
 use crate::actors::shared::Shared;
-use crate::actors::supervision::guarded;
 use crate::ids::{Era, Generation, GroupId, Incarnation, NodeId};
 use crate::limits;
 use crate::raft::{self, Raft};
@@ -186,14 +185,4 @@ async fn finish_install(
         }
         _ => Ok(recovered),
     }
-}
-
-/// A future whose panic is an error.
-pub(super) async fn futures_catch<T>(work: impl Future<Output = T>) -> Result<T, String> {
-    let mut work = std::pin::pin!(work);
-    std::future::poll_fn(|context| match guarded(|| work.as_mut().poll(context)) {
-        Ok(poll) => poll.map(Ok),
-        Err(panicked) => std::task::Poll::Ready(Err(panicked.0)),
-    })
-    .await
 }
