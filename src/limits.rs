@@ -35,7 +35,7 @@ pub const INFLIGHT_MESSAGES_MAX: usize = 256;
 pub const INFLIGHT_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Proposed and not yet committed bytes of one group; over it proposals are refused as "not done".
 pub const UNCOMMITTED_BYTES_MAX: usize = VALUE_BYTES_MAX + 64 * 1024 * 1024;
-/// Entries of one group's log kept in memory, bytes; older ones are read from disk.
+/// Entries of one group's log kept in memory for who lags, bytes; older ones are read from disk.
 pub const LOG_TAIL_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Committed entries handed out by one `Ready`, bytes.
 pub const APPLY_BYTES_MAX: usize = 8 * 1024 * 1024;

@@ -232,13 +232,17 @@ impl Log {
     /// durable and `applying` (handed out to be applied), and, past twice the limit, also those that
     /// would still have to be applied; they are read from disk then.
     pub(super) fn evict(&mut self, applying: Index) {
-        while self.tail_bytes > self.tail_bytes_max {
-            let all = self.tail_bytes / 2 > self.tail_bytes_max;
-            let through = if all { self.durable } else { self.durable.min(applying) };
-            match pop_front_if(&mut self.tail, |entry| entry.index <= through) {
-                Some(entry) => self.tail_bytes -= entry.cost(),
-                None => return,
-            }
+        self.release(applying, self.tail_bytes_max);
+        self.release(self.durable, self.tail_bytes_max.saturating_mul(2));
+    }
+
+    /// Drops entries up to `through` from memory, the oldest first, until so many bytes are left.
+    pub(super) fn release(&mut self, through: Index, bytes: usize) {
+        let through = through.min(self.durable);
+        while self.tail_bytes > bytes
+            && let Some(entry) = pop_front_if(&mut self.tail, |entry| entry.index <= through)
+        {
+            self.tail_bytes -= entry.cost();
         }
     }
 
@@ -248,9 +252,7 @@ impl Log {
         if through <= self.base_index() {
             return;
         }
-        while let Some(entry) = pop_front_if(&mut self.tail, |entry| entry.index <= through) {
-            self.tail_bytes -= entry.cost();
-        }
+        self.release(through, 0);
         while pop_front_if(&mut self.changes, |index| *index <= through).is_some() {}
         self.terms.compact(through);
     }

@@ -15,6 +15,9 @@ use super::role::{Role, RoleState};
 use crate::controls::{Control, active};
 use crate::ids::{Index, NodeId, ReadyNumber, Term};
 
+/// [`Raft::release_entries`] leaves one of so many parts of [`Config::tail_bytes_max`].
+const TAIL_PARTS_OF_SPARE: usize = 64;
+
 /// One replica of one Raft group. See the module's essay for how to drive it.
 #[derive(Debug)]
 pub struct Raft {
@@ -197,6 +200,19 @@ impl Raft {
             self.log.compact(through);
         }
         self.log.base_index()
+    }
+
+    /// Lets entries leave memory early that were handed out to be applied, and that no peer lacks which
+    /// this replica leads and hears. Unless the group sleeps a few stay, for those who lag should this
+    /// replica be elected. Who needs others after all causes a [`super::Fetch`].
+    pub fn release_entries(&mut self) {
+        let mut through = self.apply.handed_index();
+        if let RoleState::Leader(leader) = &self.role {
+            let heard = leader.peers.iter().filter(|peer| peer.is_alive(&self.config));
+            through = heard.map(|peer| peer.matched).fold(through, Index::min);
+        }
+        let spare = if self.quiet { 0 } else { self.config.tail_bytes_max / TAIL_PARTS_OF_SPARE };
+        self.log.release(through, spare);
     }
 
     /// Sets the current election time-out, which the seed had chosen: for scripted elections, and to

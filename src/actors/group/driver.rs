@@ -456,6 +456,7 @@ impl Driver {
             self.carry_out(&mut ready, now.mono, out);
         }
         self.ready = ready;
+        self.raft.release_entries();
         let reads = self.reads.take_ready(self.handed_over);
         if !reads.is_empty() {
             let clock = self.time(now).unwrap_or_default();

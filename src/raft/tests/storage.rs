@@ -44,6 +44,31 @@ fn entries_that_left_memory_are_fetched_once_for_a_slow_follower() {
 }
 
 #[test]
+fn entries_stay_in_memory_for_who_lags_and_is_heard() {
+    let mut cluster = Cluster::new(Membership::of_voters((1..=3).map(n)), 1, |config| {
+        config.tail_bytes_max = 6_400;
+        config.quiet_ticks = Some(100);
+    });
+    let kept = |cluster: &mut Cluster, id| {
+        cluster.raft(id).release_entries();
+        cluster.raft(id).status().tail_bytes
+    };
+    cluster.elect(1);
+    cluster.isolate(3);
+    for _ in 0..20 {
+        cluster.propose(1, "takes fifty bytes.");
+        cluster.settle();
+    }
+    assert_eq!([1, 2].map(|id| kept(&mut cluster, id)), [1_000, 100], "3 lacks all");
+    cluster.run(40);
+    assert_eq!(kept(&mut cluster, 1), 100, "3 is taken for dead");
+    cluster.heal();
+    cluster.run(200);
+    assert_eq!(cluster.applied(3).len(), 20, "from the disk");
+    assert_eq!([1, 2, 3].map(|id| kept(&mut cluster, id)), [0; 3], "the group sleeps");
+}
+
+#[test]
 fn what_was_not_applied_before_a_restart_is_fetched_page_by_page() {
     let membership = Membership::of_voters([n(1)]);
     let mut cluster = Cluster::new(membership, 1, |config| {
