@@ -35,8 +35,8 @@ const READ_BYTES_MAX: usize = 128 * 1024;
 const LITTLE_BYTES: usize = 1024 * 1024;
 /// Rows are hot if there was one change of an active row for each so many of them.
 const ROWS_PER_REWRITE: usize = 16;
-/// Removed rows that leave the cache at a time: commands wait meanwhile.
-const FORGOTTEN_ROWS_MAX: usize = 2_048;
+/// Removed rows that leave the cache at a time, besides as many as were removed since: commands wait meanwhile.
+const FORGOTTEN_ROWS: usize = 2_048;
 
 /// Rows applied and not yet written. See the module.
 pub struct Overlay {
@@ -48,8 +48,10 @@ pub struct Overlay {
     frozen: VecDeque<Frozen>,
     frozen_bytes: usize,
     last_frozen: BatchNumber,
-    /// The last written batch that removed rows, and those of them that are still to leave the cache.
-    removed: (BatchNumber, Vec<RowId>),
+    /// Rows that these written batches have removed, and that are still to leave the cache.
+    removed: Vec<(BatchNumber, RowId)>,
+    /// Removals since some of them left.
+    removals: usize,
     /// The first read of the store that failed.
     error: OnceLock<StateError>,
     room: Arc<OverlayRoom>,
@@ -95,7 +97,8 @@ impl Overlay {
             frozen: VecDeque::new(),
             frozen_bytes: 0,
             last_frozen: BatchNumber(0),
-            removed: Default::default(),
+            removed: Vec::new(),
+            removals: 0,
             cache: RefCell::default(),
             error: OnceLock::new(),
             room,
@@ -211,34 +214,34 @@ impl Overlay {
         let written = self.frozen.iter().take_while(|one| one.sent.number <= up_to).count();
         for Frozen { sent, bytes, removed } in self.frozen.drain(..written) {
             self.frozen_bytes -= bytes;
-            if !removed.is_empty() {
-                self.removed = (sent.number, removed);
-            }
+            self.removed.extend(removed.into_iter().map(|id| (sent.number, id)));
         }
         self.shrink();
     }
 
     /// Lets some removed rows leave the cache: the store knows, and hardly any is asked for again.
     pub fn forget_removed(&mut self) {
-        let (cache, (batch, ids)) = (self.cache.get_mut(), &mut self.removed);
-        for id in ids.drain(ids.len().saturating_sub(FORGOTTEN_ROWS_MAX)..) {
+        let (cache, most) =
+            (self.cache.get_mut(), FORGOTTEN_ROWS + std::mem::take(&mut self.removals));
+        for (batch, id) in self.removed.drain(self.removed.len().saturating_sub(most)..) {
             // Unless it has been written again.
-            if cache.row(id).batch == *batch {
+            if cache.row(id).batch == batch {
                 cache.forget(id);
             }
         }
-        let names_rows = !ids.is_empty()
+        let names_rows = !self.removed.is_empty()
             || !self.active.rows.get_mut().all().is_empty()
             || self.frozen.iter().any(|one| !one.removed.is_empty());
         if !names_rows {
             cache.close_gaps();
+            self.removed.shrink_to_fit();
         }
     }
 
     /// Whether [`Overlay::forget_removed`] has more to do.
     #[must_use]
     pub fn has_removed(&self) -> bool {
-        !self.removed.1.is_empty()
+        !self.removed.is_empty()
     }
 
     /// Bytes of all rows not yet written.
@@ -404,6 +407,10 @@ impl Rows for Overlay {
     }
 
     fn delete(&mut self, key: Vec<u8>) {
+        self.removals += 1;
         self.set(&key, Value::Removed);
     }
 }
+
+#[cfg(test)]
+mod tests;
