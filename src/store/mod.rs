@@ -3,6 +3,7 @@
 
 mod background;
 pub mod disk;
+mod heap;
 pub mod home;
 pub mod private;
 pub mod state;

@@ -19,6 +19,7 @@ use super::tables::{Share, Tables};
 use super::trickle;
 use crate::limits;
 use crate::store::background::come_last;
+use crate::store::heap::{self, LONG_REST};
 use ::fjall::compaction::Leveled;
 use lsm_tree::TableId;
 use std::collections::BTreeMap;
@@ -226,7 +227,10 @@ impl Worker<'_> {
             let waited = match next {
                 Next::Step => continue,
                 Next::Pause(pause) => woken.recv_timeout(pause),
-                Next::Rest => woken.recv().map_err(|_| RecvTimeoutError::Disconnected),
+                Next::Rest => woken.recv_timeout(LONG_REST).or_else(|_| {
+                    heap::give_back();
+                    woken.recv().map_err(|_| RecvTimeoutError::Disconnected)
+                }),
             };
             if waited == Err(RecvTimeoutError::Disconnected) {
                 return;

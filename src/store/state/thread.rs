@@ -9,6 +9,7 @@ use super::batch::{BatchNumber, FrozenBatch, OverlayId};
 use super::queue::{Command, Queue, SubmitError, Work};
 use super::store::{StateError, StateStore};
 use crate::ids::{GroupId, Index};
+use crate::store::heap::{self, LONG_REST};
 use std::collections::BTreeMap;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -126,7 +127,13 @@ impl Worker {
             match self.queue.next(IDLE) {
                 Work::Writes(writes) => self.write(&writes)?,
                 Work::One(command) => self.handle(command)?,
-                Work::Idle => self.store.maintain()?,
+                Work::Idle => {
+                    self.store.maintain()?;
+                    // Again and again: that returns what other threads have freed since, too.
+                    if self.began.elapsed() >= LONG_REST {
+                        heap::give_back();
+                    }
+                }
                 Work::Stop => return self.store.persist(),
             }
         }
