@@ -33,6 +33,16 @@ pub trait Rows {
     /// These rows may be asked for soon.
     fn foresee(&self, _keys: &mut dyn Iterator<Item = Vec<u8>>) {}
 
+    /// Whether rows that are not [at hand](Rows::is_at_hand) have come from the disk of late.
+    fn waits_for_disk(&self) -> bool {
+        false
+    }
+
+    /// Whether this row, or that there is none, is known without a wait.
+    fn is_at_hand(&self, _key: &[u8]) -> bool {
+        true
+    }
+
     /// Writes a row.
     fn put(&mut self, key: Vec<u8>, value: Bytes);
 

@@ -47,8 +47,8 @@ pub use eval::{Digest, Eval, Prepared, SCRIPT_BYTES_MAX, ScriptCommand};
 pub use events::{EventClasses, Interest, KeyEvent, Notices};
 pub use hash::{HASH_BITS, key_hash};
 pub use machine::{
-    ApplyError, Cut, DamagedRow, Genesis, Machine, MachineStats, Moment, OpenError, PageError,
-    Programs, Rehearsal, Saved, StateDigest,
+    ApplyError, Cut, DamagedRow, FORESEEN_COMMANDS, Genesis, Machine, MachineStats, Moment,
+    OpenError, PageError, Programs, Rehearsal, Saved, StateDigest,
 };
 pub use pubsub::{News, Question, Topic};
 pub use reply::{Redirect, Reply, ReplyError};

@@ -14,7 +14,7 @@ use crate::actors::snapshots::View;
 use crate::actors::supervision::guarded;
 use crate::controls;
 use crate::ids::{Generation, GroupId, Index, Term};
-use crate::kv::Moment;
+use crate::kv::{FORESEEN_COMMANDS, Moment};
 use crate::net::message::{Answer, Outcome, Refusal, Work};
 use crate::raft::{Entry, EntryKind, Membership, MembershipChange, SnapshotMeta};
 use crate::rows::{RowGeneration, generation_prefix};
@@ -516,7 +516,8 @@ impl<S: ApplySink> Applier<S> {
         let (generation, mut machine) = (hosted.generation, hosted.machine.as_ref());
         let mut failed = None;
         let (mut waits, mut pieces) = (Vec::new(), Vec::new());
-        for read in reads {
+        let (mut reads, mut answered) = (reads.into_iter(), 0);
+        while let Some(read) = reads.next() {
             let Some(whole) = machine else {
                 self.answers.push(not_read(&read));
                 continue;
@@ -532,7 +533,14 @@ impl<S: ApplySink> Applier<S> {
                 }
                 _ => {}
             }
-            let replies = guarded(|| whole.read(&self.overlay, &read.work, now));
+            let replies = guarded(|| {
+                if answered % FORESEEN_COMMANDS == 0 {
+                    let next = [&read].into_iter().chain(reads.as_slice()).take(FORESEEN_COMMANDS);
+                    whole.foresee(&self.overlay, next.map(|read| &read.work));
+                }
+                whole.read(&self.overlay, &read.work, now)
+            });
+            answered += 1;
             let trouble = match (self.overlay.take_error(), replies) {
                 (Some(error), _) => error.to_string(),
                 (None, Err(panicked)) => panicked.0,

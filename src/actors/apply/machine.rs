@@ -156,6 +156,20 @@ impl Machine {
         }
     }
 
+    /// These are read next. A unit of several commands looks ahead by itself.
+    pub(super) fn foresee<'a>(
+        &self,
+        rows: &impl Rows,
+        units: impl Iterator<Item = &'a Work> + Clone,
+    ) {
+        let Self::Keys(machine) = self else { return };
+        let lone = units.filter_map(|work| match work {
+            Work::Keys(asks) if asks.len() == 1 => Some(&asks[0].command),
+            _ => None,
+        });
+        machine.foresee(rows, lone);
+    }
+
     /// What the state is wanted for as the entry that was applied last leaves it.
     pub(super) fn take_moment(&mut self) -> Option<Moment> {
         self.keys_mut().and_then(kv::Machine::take_moment)

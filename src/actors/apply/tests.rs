@@ -25,6 +25,8 @@ const LIFE: Generation = Generation(1);
 struct Flaky {
     store: ModelStore,
     broken: AtomicBool,
+    /// `a` for each row that was announced, `r` for each that was read.
+    asked: Mutex<String>,
 }
 
 impl Flaky {
@@ -40,7 +42,16 @@ impl Flaky {
 impl StateStore for Flaky {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
         self.check()?;
+        self.asked.lock().unwrap().push('r');
         self.store.get(key)
+    }
+
+    fn waits_for_disk(&self) -> bool {
+        self.store.waits_for_disk()
+    }
+
+    fn announce(&self, _: &[u8]) {
+        self.asked.lock().unwrap().push('a');
     }
 
     fn range(
@@ -206,8 +217,8 @@ fn entry(index: u64, commands: &[Keys]) -> (Entry, Vec<Route>) {
     (entry, vec![route])
 }
 
-fn read(unit: u64, key: &'static str) -> ConfirmedRead {
-    let command = Keys::Get { key: Bytes::from_static(key.as_bytes()) };
+fn read(unit: u64, key: &str) -> ConfirmedRead {
+    let command = Keys::Get { key: Bytes::copy_from_slice(key.as_bytes()) };
     let work = Work::Keys(vec![Ask { command, session: None }]);
     ConfirmedRead { to: ReplyTo::Worker(0), unit: UnitId(unit), work }
 }
@@ -382,6 +393,18 @@ fn an_entry_of_a_newer_program_is_told_from_other_failures() {
     let failed = &bench.ear.0.lock().unwrap().failed;
     let [(ONE, Failure::Unreadable(why))] = &failed[..] else { panic!("{failed:?}") };
     assert!(why.starts_with("entry i1: payload version 255"), "{why}");
+}
+
+#[test]
+fn reads_of_many_clients_are_asked_of_the_disk_together() {
+    let store = ModelStore::default().slow(true);
+    let mut bench = Bench::on(Arc::new(Flaky { store, ..Flaky::default() }));
+    bench.open(ONE).unwrap();
+    bench.store.asked.lock().unwrap().clear();
+    let reads = (0..70).map(|unit| read(unit, &unit.to_string())).collect();
+    bench.work(ONE, vec![ApplyItem::Reads { reads, clock: UnixMillis(1), until: None }]);
+    let asked = ["a".repeat(64), "r".repeat(64), "a".repeat(6), "r".repeat(6)].concat();
+    assert_eq!(*bench.store.asked.lock().unwrap(), asked);
 }
 
 #[test]

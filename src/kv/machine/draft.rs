@@ -176,6 +176,16 @@ impl Machine {
         Ok(if words.names_keys() && is_marked() { reply.with_shown_keys() } else { reply })
     }
 
+    /// Lets a command read the rows that it needs. What it does is thrown away, and counts nowhere.
+    pub(super) fn try_words(&self, rows: &impl Rows, words: &Words) {
+        let (work, desk) = (Cell::new(0), &mut Desk::default());
+        let ground = self.ground(rows, (Bucket(0), Epoch(0)), self.meta.time, &self.budget, None);
+        let ground = Here { work: &work, ..ground };
+        let mut draft =
+            Draft { machine: self, rows, desk, random: words.random(), lookups: 0, ground };
+        _ = words.spec().run.map(|run| run(&mut draft, words.as_slice()));
+    }
+
     /// Writes a key into a dump file: its name without the mark of a database, and when it expires by the clocks.
     pub(super) fn dump_key(
         &self,

@@ -10,7 +10,7 @@ use crate::shard::bucket_of;
 use bytes::Bytes;
 
 /// So many commands are looked at together.
-pub(super) const FORESEEN_COMMANDS: usize = 64;
+pub const FORESEEN_COMMANDS: usize = 64;
 /// So many nodes of a tree that are about to be written.
 pub(super) const FORESEEN_NODES: usize = 32;
 /// Fewer keys gain less than it costs to name them twice.
@@ -21,11 +21,19 @@ const KEYS_MAX: usize = 256;
 const KEY_BYTES_MAX: usize = 128;
 
 impl Machine {
-    pub(super) fn foresee<'a>(
+    /// These commands, [`FORESEEN_COMMANDS`] at most, come next.
+    pub fn foresee<'a>(
         &self,
         rows: &impl Rows,
-        mut commands: impl Iterator<Item = &'a Command>,
+        commands: impl Iterator<Item = &'a Command> + Clone,
     ) {
+        self.foresee_keys(rows, commands.clone());
+        if rows.waits_for_disk() {
+            self.scout(rows, commands);
+        }
+    }
+
+    fn foresee_keys<'a>(&self, rows: &impl Rows, mut commands: impl Iterator<Item = &'a Command>) {
         let mut keys: Vec<&Bytes> = Vec::with_capacity(FORESEEN_COMMANDS);
         let mut fills = |key: &'a Bytes| {
             if key.len() <= KEY_BYTES_MAX && keys.last() != Some(&key) {

@@ -57,6 +57,7 @@ mod notes;
 mod page;
 mod rehearsal;
 mod saving;
+mod scouting;
 mod scripts;
 mod slot;
 mod state;
@@ -72,6 +73,7 @@ mod whole;
 
 pub use digest::StateDigest;
 pub use fault::{ApplyError, DamagedRow, OpenError, PageError};
+pub use foresight::FORESEEN_COMMANDS;
 pub use rehearsal::Rehearsal;
 pub use saving::{Cut, Saved};
 pub use state::{Genesis, Machine, MachineStats, Moment, Programs};

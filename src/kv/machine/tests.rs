@@ -15,6 +15,7 @@ mod moves;
 mod notices;
 mod replay;
 mod scan;
+mod scouting;
 mod scripts;
 mod strings;
 mod sweeping;

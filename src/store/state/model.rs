@@ -20,6 +20,7 @@ type Rows = BTreeMap<Vec<u8>, Bytes>;
 pub struct ModelStore {
     disk: Arc<Mutex<Disk>>,
     forgotten: Forgotten,
+    is_slow: bool,
 }
 
 #[derive(Default)]
@@ -44,7 +45,13 @@ impl ModelStore {
     /// An empty disk.
     #[must_use]
     pub fn new(forgotten: Forgotten) -> Self {
-        Self { disk: Arc::default(), forgotten }
+        Self { disk: Arc::default(), forgotten, is_slow: false }
+    }
+
+    /// A handle of the same disk that says this of whether its reads wait.
+    #[must_use]
+    pub fn slow(&self, is_slow: bool) -> Self {
+        Self { is_slow, ..self.clone() }
     }
 
     /// Another disk with the same on it.
@@ -57,7 +64,7 @@ impl ModelStore {
             unpersisted: disk.unpersisted.clone(),
             ..Disk::default()
         };
-        Self { disk: Arc::new(Mutex::new(copy)), forgotten: self.forgotten.clone() }
+        Self { disk: Arc::new(Mutex::new(copy)), ..self.clone() }
     }
 
     /// How many writes a crash could take away.
@@ -107,6 +114,10 @@ fn check(failing: Option<u64>) -> Result<(), StateError> {
 impl StateStore for ModelStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
         Ok(self.disk().rows.get(key).cloned())
+    }
+
+    fn waits_for_disk(&self) -> bool {
+        self.is_slow
     }
 
     fn range(

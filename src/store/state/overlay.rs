@@ -394,12 +394,19 @@ impl Rows for Overlay {
     }
 
     fn foresee(&self, keys: &mut dyn Iterator<Item = Vec<u8>>) {
-        if self.store.waits_for_disk() {
-            let missing = keys.filter(|key| self.cache.borrow_mut().find(key).is_none());
-            missing.for_each(|key| self.store.announce(&key));
+        if self.waits_for_disk() {
+            keys.filter(|key| !self.is_at_hand(key)).for_each(|key| self.store.announce(&key));
         } else {
             self.cache.borrow().warm(keys);
         }
+    }
+
+    fn waits_for_disk(&self) -> bool {
+        self.store.waits_for_disk()
+    }
+
+    fn is_at_hand(&self, key: &[u8]) -> bool {
+        self.cache.borrow_mut().find(key).is_some()
     }
 
     fn put(&mut self, key: Vec<u8>, value: Bytes) {

@@ -145,7 +145,8 @@ impl Machinery {
         let log = open_log(node, disks.log.clone(), disks.incarnation(node), shape);
         let (log, recovered) = log.map_err(|error| Failure::Disk(error.to_string()))?;
         let sink = Sink::default();
-        let overlay = Overlay::new(Arc::new(disks.state.clone()));
+        // Replicas must do the same whether they read ahead or not.
+        let overlay = Overlay::new(Arc::new(disks.state.slow(node.0.is_multiple_of(2))));
         let applier = Applier::new(overlay, Arc::new(Live::default()), sink.clone());
         let mut machinery = Self {
             node,

@@ -1,0 +1,80 @@
+//! Commands on large collections whose rows are on a slow disk.
+
+use super::{MemoryRows, Replica, words};
+use crate::kv::{Command, EntryBuilder};
+use crate::rows::Rows;
+use crate::time::UnixMillis;
+use bytes::Bytes;
+use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
+
+/// Rows that are at hand once they were read. Those that were foreseen together take one wait.
+#[derive(Default)]
+struct OnDisk {
+    rows: MemoryRows,
+    at_hand: RefCell<BTreeSet<Vec<u8>>>,
+    announced: RefCell<Vec<Vec<u8>>>,
+    waits: Cell<usize>,
+}
+
+impl Rows for OnDisk {
+    fn get(&self, key: &[u8]) -> Option<Bytes> {
+        if !self.is_at_hand(key) {
+            self.waits.set(self.waits.get() + 1);
+            self.at_hand.borrow_mut().extend(self.announced.take().into_iter().chain([key.into()]));
+        }
+        self.rows.get(key)
+    }
+
+    fn range(&self, from: &[u8], to: &[u8], each: &mut dyn FnMut(&[u8], &[u8]) -> bool) {
+        self.rows.range(from, to, each);
+    }
+
+    fn foresee(&self, keys: &mut dyn Iterator<Item = Vec<u8>>) {
+        self.announced.borrow_mut().extend(keys);
+    }
+
+    fn waits_for_disk(&self) -> bool {
+        true
+    }
+
+    fn is_at_hand(&self, key: &[u8]) -> bool {
+        self.at_hand.borrow().contains(key)
+    }
+
+    fn put(&mut self, key: Vec<u8>, value: Bytes) {
+        self.rows.put(key, value);
+    }
+
+    fn delete(&mut self, key: Vec<u8>) {
+        self.rows.delete(key);
+    }
+}
+
+fn with_a_large_set() -> Replica {
+    let mut replica = Replica::new();
+    for first in (0..40_000).step_by(500) {
+        let members = (first..first + 500).map(|at| format!("{at} m{at}"));
+        replica.run(words(&format!("ZADD large {}", Vec::from_iter(members).join(" "))));
+    }
+    replica
+}
+
+#[test]
+fn commands_wait_for_the_disk_together_and_do_the_same() {
+    let (mut quick, mut slow) = (with_a_large_set(), with_a_large_set());
+    let mut disk = OnDisk { rows: std::mem::take(&mut slow.rows), ..OnDisk::default() };
+    let mut entry = EntryBuilder::new(UnixMillis(slow.time));
+    for at in (0..40_000).step_by(1_250) {
+        entry.push(&words(&format!("ZRANK large m{at}")), None);
+        let commands = vec![words(&format!("ZADD large {} m{}", at + 800, at + 400))];
+        entry.push(&Command::Together { watched: Vec::new(), commands }, None);
+    }
+    let (entry, gets) = (entry.finish(), quick.rows.gets.get());
+    let replies = slow.machine.apply(&mut disk, slow.machine.applied().next(), &entry).unwrap();
+    assert_eq!(replies, quick.apply(&entry));
+    assert!(quick.rows.gets.get() - gets > 150 && disk.waits.get() < 15, "{:?}", disk.waits);
+    assert_eq!(slow.machine.take_notices(), quick.machine.take_notices(), "hits count once");
+    slow.rows = disk.rows;
+    assert!(slow.dump() == quick.dump());
+}
