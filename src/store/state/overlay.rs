@@ -36,7 +36,7 @@ const LITTLE_BYTES: usize = 1024 * 1024;
 /// Rows are hot if there was one change of an active row for each so many of them.
 const ROWS_PER_REWRITE: usize = 16;
 /// Removed rows that leave the cache at a time, besides as many as were removed since: commands wait meanwhile.
-const FORGOTTEN_ROWS: usize = 2_048;
+const FORGOTTEN_ROWS: usize = 256;
 
 /// Rows applied and not yet written. See the module.
 pub struct Overlay {
