@@ -202,9 +202,10 @@ impl Raft {
         self.log.base_index()
     }
 
-    /// Lets entries leave memory early that were handed out to be applied, and that no peer lacks which
-    /// this replica leads and hears. Unless the group sleeps a few stay, for those who lag should this
-    /// replica be elected. Who needs others after all causes a [`super::Fetch`].
+    /// Frees entries before [`Config::tail_bytes_max`] is reached; optional, best after each turn. An entry
+    /// goes once it is handed out to be applied and, at a leader, every peer that is heard has it. The
+    /// newest few stay for a change of leader, unless the group sleeps. One that is needed after all
+    /// causes a [`super::Fetch`].
     pub fn release_entries(&mut self) {
         let mut through = self.apply.handed_index();
         if let RoleState::Leader(leader) = &self.role {

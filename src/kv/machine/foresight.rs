@@ -1,5 +1,7 @@
 //! Tells the rows which keys the next commands name, and which nodes are written next. Most of what a small command
 //! costs is waiting for memory, and for many rows together the processor waits once. Nothing depends on it but speed.
+//!
+//! While rows come from the disk it goes on in `scouting`, for the nodes that the commands will read.
 
 use super::state::Machine;
 use crate::ids::Bucket;
