@@ -119,6 +119,9 @@ pub(super) struct Function {
     /// The line of each.
     pub(super) lines: Vec<u32>,
     pub(super) constants: Vec<Constant>,
+    /// How many of them are texts, and their bytes.
+    pub(super) texts: usize,
+    pub(super) text_bytes: usize,
     pub(super) functions: Vec<Arc<Function>>,
     pub(super) outer: Vec<Outer>,
     pub(super) parameters: u8,

@@ -95,8 +95,9 @@ impl Compiler<'_> {
     }
 
     fn text(&mut self, text: &Bytes) -> u32 {
-        let constants = &mut self.function.constants;
+        let Function { constants, texts, text_bytes, .. } = &mut self.function;
         *self.texts.entry(text.clone()).or_insert_with(|| {
+            (*texts, *text_bytes) = (*texts + 1, *text_bytes + text.len());
             constants.push(Constant::Text(text.clone()));
             u32::try_from(constants.len() - 1).expect("a script is not that long")
         })

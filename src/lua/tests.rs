@@ -113,6 +113,21 @@ fn expressions_and_statements() {
     ]);
 }
 
+/// Replicas of earlier releases count the same.
+#[test]
+fn constants_count_from_when_their_function_is_made_until_it_goes() {
+    let script = "local function held() return collectgarbage('count') * 1024 end
+        local start = held()
+        local function unused() return 'some text', 'more', 7 end
+        local defined = held() - start
+        local function loaded() return loadstring('if ... then return \"kept\" end return \"gone\"')(1) end
+        local kept = loaded()
+        local called = held() - start
+        kept = nil
+        return {defined, called, held() - start}";
+    check(&[(script, "{301,766,858}")]);
+}
+
 #[test]
 fn functions_share_their_variables() {
     check(&[

@@ -5,7 +5,7 @@ use super::meter::{Excess, Meter, Part};
 use bytes::Bytes;
 use foldhash::fast::FixedState;
 use indexmap::IndexMap;
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -91,7 +91,12 @@ impl Text {
     pub fn new(meter: &Rc<Meter>, bytes: impl Into<Bytes>) -> Result<Self, Excess> {
         let bytes = bytes.into();
         meter.hold(bytes.len() + TEXT_BYTES)?;
-        Ok(Self(Rc::new(TextBody { bytes, meter: meter.clone() })))
+        Ok(Self::counted(meter, bytes))
+    }
+
+    /// One whose bytes the meter holds already.
+    fn counted(meter: &Rc<Meter>, bytes: Bytes) -> Self {
+        Self(Rc::new(TextBody { bytes, meter: meter.clone() }))
     }
 
     /// Its bytes.
@@ -241,11 +246,16 @@ pub(super) enum Body {
     Native(&'static Native, Value),
 }
 
-/// Instructions with their constants as values.
+/// Instructions with their constants as values. Each run of a large script defines many functions and calls
+/// few, so a value is made when it is first asked for. It counts from the start all the same: what a script
+/// holds is alike on replicas of all releases.
 pub(super) struct Code {
     pub(super) function: Arc<code::Function>,
-    pub(super) constants: Vec<Value>,
-    pub(super) functions: RefCell<Vec<Option<Rc<Code>>>>,
+    constants: Box<[OnceCell<Value>]>,
+    /// Bytes that are counted for texts which are not made yet.
+    unmade: Cell<usize>,
+    functions: RefCell<Vec<Option<Rc<Code>>>>,
+    meter: Rc<Meter>,
 }
 
 impl Code {
@@ -253,25 +263,42 @@ impl Code {
         meter: &Rc<Meter>,
         function: &Arc<code::Function>,
     ) -> Result<Rc<Self>, Excess> {
-        let value = |constant: &code::Constant| {
-            Ok(match constant {
-                code::Constant::Number(number) => Value::Number(*number),
-                code::Constant::Text(bytes) => Value::Text(Text::new(meter, bytes.clone())?),
-            })
-        };
-        let constants = function.constants.iter().map(value).collect::<Result<_, Excess>>()?;
-        let functions = RefCell::new(vec![None; function.functions.len()]);
-        Ok(Rc::new(Self { function: function.clone(), constants, functions }))
+        let bytes = function.text_bytes + function.texts * TEXT_BYTES;
+        meter.hold(bytes)?;
+        Ok(Rc::new(Self {
+            function: function.clone(),
+            constants: function.constants.iter().map(|_| OnceCell::new()).collect(),
+            unmade: Cell::new(bytes),
+            functions: RefCell::new(vec![None; function.functions.len()]),
+            meter: meter.clone(),
+        }))
+    }
+
+    #[inline]
+    pub(super) fn constant(&self, number: usize) -> &Value {
+        self.constants[number].get_or_init(|| match &self.function.constants[number] {
+            code::Constant::Number(number) => Value::Number(*number),
+            code::Constant::Text(bytes) => {
+                self.unmade.set(self.unmade.get() - bytes.len() - TEXT_BYTES);
+                Value::Text(Text::counted(&self.meter, bytes.clone()))
+            }
+        })
     }
 
     /// The function of this number inside.
-    pub(super) fn inside(&self, meter: &Rc<Meter>, number: usize) -> Result<Rc<Self>, Excess> {
+    pub(super) fn inside(&self, number: usize) -> Result<Rc<Self>, Excess> {
         if let Some(code) = &self.functions.borrow()[number] {
             return Ok(code.clone());
         }
-        let code = Self::load(meter, &self.function.functions[number])?;
+        let code = Self::load(&self.meter, &self.function.functions[number])?;
         self.functions.borrow_mut()[number] = Some(code.clone());
         Ok(code)
+    }
+}
+
+impl Drop for Code {
+    fn drop(&mut self) {
+        self.meter.release(self.unmade.get());
     }
 }
 

@@ -358,7 +358,7 @@ impl<'h> Vm<'h> {
                 match op {
                     Op::Move(to, from) => register!(to) = register!(from).clone(),
                     Op::Constant(to, number) => {
-                        register!(to) = code.constants[number as usize].clone();
+                        register!(to) = code.constant(number as usize).clone();
                     }
                     Op::Nil(first, count) => {
                         let first = base + usize::from(first);
@@ -385,17 +385,17 @@ impl<'h> Vm<'h> {
                         self.outer(number).set(value);
                     }
                     Op::GetGlobal(to, name) => {
-                        let name = &code.constants[name as usize];
+                        let name = code.constant(name as usize);
                         let found = self.globals.get(name);
                         register!(to) =
                             if matches!(found, Value::Nil) { self.global(name)? } else { found };
                     }
                     Op::SetGlobal(name, from) => {
                         let value = register!(from).clone();
-                        self.globals.set(code.constants[name as usize].clone(), value)?;
+                        self.globals.set(code.constant(name as usize).clone(), value)?;
                     }
                     Op::Field(to, from, key) => {
-                        let key = &code.constants[usize::from(key)];
+                        let key = code.constant(usize::from(key));
                         register!(to) = self.field(base, from, key)?;
                     }
                     Op::Index(to, from, key) => {
@@ -403,14 +403,14 @@ impl<'h> Vm<'h> {
                         register!(to) = self.field(base, from, &key)?;
                     }
                     Op::SetField(to, key, from) => {
-                        let key = code.constants[usize::from(key)].clone();
+                        let key = code.constant(usize::from(key)).clone();
                         self.set_field(base, to, key, register!(from).clone())?;
                     }
                     Op::SetIndex(to, key, from) => {
                         self.set_field(base, to, register!(key).clone(), register!(from).clone())?;
                     }
                     Op::Method(to, from, name) => {
-                        let name = &code.constants[usize::from(name)];
+                        let name = code.constant(usize::from(name));
                         let (object, method) =
                             (register!(from).clone(), self.field(base, from, name)?);
                         (register!(to), register!(to + 1)) = (method, object);
@@ -553,7 +553,7 @@ impl<'h> Vm<'h> {
     }
 
     fn closure(&self, code: &Rc<Code>, base: usize, number: usize) -> Result<Value, Trouble> {
-        let inside = code.inside(&self.meter, number)?;
+        let inside = code.inside(number)?;
         let outer = inside.function.outer.iter().map(|outer| match outer {
             Outer::Outer(number) => self.outer(*number),
             Outer::Register(register) => match &self.stack[base + usize::from(*register)] {
