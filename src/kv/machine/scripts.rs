@@ -156,9 +156,12 @@ impl Machine {
     ) -> Answer {
         match command {
             ScriptCommand::Load(text) => {
-                Prepared::new(text)?;
+                // Some clients load their scripts with every connection, or pipeline.
                 let name = Digest::of(text);
-                if !self.scripts.known.contains_key(&name) {
+                if let Some(known) = self.scripts.known.get(&name) {
+                    known.prepared()?;
+                } else {
+                    Prepared::new(text)?;
                     self.scripts.learn(name, text);
                 }
                 Ok(Reply::text(name.to_string()))
