@@ -8,6 +8,7 @@
 //! that range would panic inside fjall.)
 
 use super::key::head_of;
+use super::warm::{WARMED_ROWS, warm};
 use crate::ids::{GroupId, Index};
 use crate::rows::Glance;
 use bytes::Bytes;
@@ -196,7 +197,14 @@ impl Batch {
     ) -> impl Iterator<Item = (&'a [u8], Value<'a>)> + use<'a> {
         let sorted = self.sorted.get_or_init(|| self.sort());
         let first = sorted.partition_point(|row| self.key(row) < key);
-        sorted[first..].iter().map(|row| (self.key(row), self.value(row)))
+        let chunks = sorted[first..].chunks(WARMED_ROWS).enumerate();
+        chunks.flat_map(move |(number, rows)| {
+            // Who has not gone through the first ones may want a single one.
+            if number > 0 {
+                rows.iter().for_each(|row| warm(self.bytes_of(row)));
+            }
+            rows.iter().map(|row| (self.key(row), self.value(row)))
+        })
     }
 
     /// What this batch says about `key`, if anything.
@@ -213,6 +221,12 @@ impl Batch {
         });
         rows.dedup_by(|one, other| one.0 == other.0 && self.key(one.1) == self.key(other.1));
         rows.iter().map(|(_, row)| **row).collect()
+    }
+
+    /// What a row has in the buffer.
+    fn bytes_of(&self, row: &Row) -> &[u8] {
+        let behind = if let Place::Behind(bytes) = row.value { bytes as usize } else { 0 };
+        &self.buffer[row.at..][..usize::from(row.key_bytes) + behind]
     }
 
     fn key(&self, row: &Row) -> &[u8] {

@@ -8,14 +8,11 @@
 //! go when a hand that circles over all finds them unused since it last came by (CLOCK).
 
 use super::batch::{BatchNumber, ROW_OVERHEAD_BYTES, Value, checked_length};
+use super::warm::warm;
 use bytes::Bytes;
 use foldhash::fast::RandomState;
 use hashbrown::HashTable;
 use std::hash::BuildHasher;
-use std::hint::black_box;
-
-/// A byte of each of the first cache lines of a row. The processor foresees further ones by itself.
-const WARMED: [usize; 4] = [0, 64, 128, 192];
 
 /// Where a row is, for as long as it stays, or until [`RowCache::close_gaps`].
 pub(super) type RowId = u32;
@@ -104,11 +101,13 @@ impl RowCache {
         let hashes: Vec<_> = keys.map(|key| self.hash(&key)).collect();
         let found = |hash: u32| Some(self.index.find(spread(hash), |(_, other)| *other == hash)?.0);
         let ids: Vec<_> = hashes.into_iter().filter_map(found).collect();
+        self.warm_rows(&ids);
+    }
+
+    /// The same for rows that are known.
+    pub(super) fn warm_rows(&self, ids: &[RowId]) {
         let rows: Vec<_> = ids.iter().map(|id| self.row(*id).buffer.as_slice()).collect();
-        for row in rows {
-            let last = row.len() - 1;
-            black_box(WARMED.iter().fold(0, |all, at| all ^ row[last.min(*at)]));
-        }
+        rows.into_iter().for_each(warm);
     }
 
     pub(super) fn row(&self, id: RowId) -> &Row {

@@ -3,6 +3,7 @@
 
 use super::batch::Batch;
 use super::cache::{RowCache, RowId};
+use super::warm::WARMED_ROWS;
 
 /// See the module's first lines. The active rows only become more while there is one.
 #[derive(Default)]
@@ -32,7 +33,7 @@ impl Freezing {
     pub(super) fn step(&mut self, cache: &RowCache, active: &[RowId], bytes: usize) -> bool {
         let enough = self.batch.bytes() + bytes;
         while self.copied < self.planned && self.batch.bytes() < enough {
-            self.copy(cache, active[self.copied]);
+            self.copy(cache, &active[..self.planned], self.copied);
             self.copied += 1;
         }
         self.copied < self.planned
@@ -50,12 +51,16 @@ impl Freezing {
         rest.sort_unstable();
         rest.dedup();
         self.batch.reserve(rest.len(), small_bytes(cache, &rest));
-        rest.into_iter().for_each(|id| self.copy(cache, id));
+        (0..rest.len()).for_each(|at| self.copy(cache, &rest, at));
         (self.batch, self.removed)
     }
 
-    fn copy(&mut self, cache: &RowCache, id: RowId) {
-        let row = cache.row(id);
+    /// Copies one of these rows, which are copied in their order.
+    fn copy(&mut self, cache: &RowCache, rows: &[RowId], at: usize) {
+        if at.is_multiple_of(WARMED_ROWS) {
+            cache.warm_rows(&rows[at..rows.len().min(at + WARMED_ROWS)]);
+        }
+        let (id, row) = (rows[at], cache.row(rows[at]));
         self.batch.push(row.key(), row.value());
         self.removed.extend(row.value().bytes().is_none().then_some(id));
     }

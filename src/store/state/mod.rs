@@ -52,6 +52,7 @@ mod thread;
 mod trickle;
 mod unfinished;
 mod unflushed;
+mod warm;
 
 #[cfg(test)]
 mod tests;
