@@ -4,23 +4,57 @@
 use crate::actors::metrics;
 use crate::ids::Bucket;
 use ::metrics::Counter;
-use std::collections::BTreeMap;
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, PoisonError};
 
 /// So many pairs are named; all others are counted as one, so that a client cannot make endlessly many.
 const NAMED_MAX: usize = 64;
 
-static PAIRS: Mutex<BTreeMap<(Bucket, Bucket), Counter>> = Mutex::new(BTreeMap::new());
+/// The lower one first.
+type Pair = (Bucket, Bucket);
+
+static NAMED: Mutex<BTreeSet<Pair>> = Mutex::new(BTreeSet::new());
+
+thread_local! {
+    static KNOWN: RefCell<Known> = RefCell::default();
+}
+
+/// The counters that a thread has asked for. Most transactions and scripts come by here, so threads seldom meet.
+#[derive(Default)]
+struct Known {
+    named: BTreeMap<Pair, Counter>,
+    /// There once all names are given; this thread knows all of them then.
+    others: Option<Counter>,
+}
 
 /// A command, transaction or script has keys in these slots.
 pub(super) fn used(slots: &[Bucket]) {
     let Some(first) = slots.first() else { return };
     let Some(other) = slots.iter().find(|slot| *slot != first) else { return };
-    let pair = (*first.min(other), *first.max(other));
-    let mut pairs = PAIRS.lock().unwrap_or_else(PoisonError::into_inner);
-    if pairs.len() >= NAMED_MAX && !pairs.contains_key(&pair) {
-        drop(pairs);
-        return metrics::slots_together(None).increment(1);
+    KNOWN.with_borrow_mut(|known| known.count((*first.min(other), *first.max(other))));
+}
+
+impl Known {
+    fn count(&mut self, pair: Pair) {
+        if self.others.is_none() && !self.named.contains_key(&pair) {
+            self.learn(pair);
+        }
+        if let Some(counter) = self.named.get(&pair).or(self.others.as_ref()) {
+            counter.increment(1);
+        }
     }
-    pairs.entry(pair).or_insert_with(|| metrics::slots_together(Some(pair))).increment(1);
+
+    fn learn(&mut self, pair: Pair) {
+        let mut named = NAMED.lock().unwrap_or_else(PoisonError::into_inner);
+        if named.len() < NAMED_MAX {
+            named.insert(pair);
+        }
+        for pair in named.iter() {
+            self.named.entry(*pair).or_insert_with(|| metrics::slots_together(Some(*pair)));
+        }
+        if !named.contains(&pair) {
+            self.others = Some(metrics::slots_together(None));
+        }
+    }
 }
