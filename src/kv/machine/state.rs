@@ -379,12 +379,13 @@ impl Machine {
     }
 
     /// Answers the commands of one unit, none of which is a write; see [`Machine::read`]. If the replies
-    /// together would be too large, some of them are errors.
+    /// together would be too large, some of them are errors. A lone command is not foreseen here:
+    /// who has several such units does that for all of them.
     #[must_use]
     pub fn read_all<'a>(
         &self,
         rows: &impl Rows,
-        commands: impl IntoIterator<Item = &'a Command>,
+        commands: impl IntoIterator<Item = &'a Command, IntoIter: ExactSizeIterator + Clone>,
         now: UnixMillis,
     ) -> Vec<Reply> {
         let mut budget = Budget::default();
@@ -395,11 +396,13 @@ impl Machine {
                 .and_then(|()| self.answer(rows, command, now.max(self.meta.time)));
             reply_of(budget.answered(answer))
         };
-        let commands: Vec<_> = commands.into_iter().collect();
-        let mut replies = Vec::with_capacity(commands.len());
-        for some in commands.chunks(FORESEEN_COMMANDS) {
-            self.foresee(rows, some.iter().copied());
-            replies.extend(some.iter().copied().map(&mut read));
+        let mut left = commands.into_iter();
+        let mut replies = Vec::with_capacity(left.len());
+        while left.len() > 0 {
+            if left.len() > 1 {
+                self.foresee(rows, left.clone().take(FORESEEN_COMMANDS));
+            }
+            replies.extend(left.by_ref().take(FORESEEN_COMMANDS).map(&mut read));
         }
         replies
     }
