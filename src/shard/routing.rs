@@ -13,7 +13,8 @@ use std::sync::Arc;
 #[derive(Clone, Debug)]
 pub struct Routing {
     table: Arc<Table>,
-    /// The owner of each bucket. 0, the config group, owns none and stands for "nobody".
+    /// The owner of each bucket. 0, the config group, owns none and stands for "nobody". Just one
+    /// if all have the same: that stays in the processor's cache, and 64 KiB do not.
     groups: Arc<[u32]>,
 }
 
@@ -25,6 +26,9 @@ impl Routing {
         for (range, group) in table.owners.ranges(Bounds::Actual) {
             let (first, last) = (usize::from(range.first.0), usize::from(range.last.0));
             groups[first..=last].fill(group.unwrap_or(GroupId::CONFIG).0);
+        }
+        if groups.iter().all(|group| *group == groups[0]) {
+            groups.truncate(1);
         }
         Self { table, groups: groups.into() }
     }
@@ -38,8 +42,8 @@ impl Routing {
     /// The group that owns `bucket`; `None` if nobody does.
     #[must_use]
     pub fn group_of(&self, bucket: Bucket) -> Option<GroupId> {
-        let group = GroupId(*self.groups.get(usize::from(bucket.0))?);
-        (group != GroupId::CONFIG).then_some(group)
+        let group = GroupId(self.groups[usize::from(bucket.0).min(self.groups.len() - 1)]);
+        (bucket.0 < BUCKETS && group != GroupId::CONFIG).then_some(group)
     }
 }
 
