@@ -85,15 +85,12 @@ pub fn run(settings: NodeSettings, log_filter: Box<dyn LogFilter>) -> Result<(),
     let identity =
         Identity::load(&settings.certs_dir, Role::Node(settings.node)).map_err(trouble)?;
     let storage = Storage::open(&home, &settings, descriptors, &budgets)?;
-    System::with_tokio_rt(scheduling::runtime).block_on(serve(
-        settings,
-        home,
-        identity,
-        storage,
-        (page, log_filter),
-        descriptors,
-        budgets,
-    ))
+    let serving =
+        serve(settings, home, identity, storage, (page, log_filter), descriptors, budgets);
+    // As a task: what `block_on` is given is polled whenever any task is (tokio's `LocalSet::run_until`).
+    let served = System::with_tokio_rt(scheduling::runtime)
+        .block_on(async { actix_rt::spawn(serving).await });
+    served.unwrap_or_else(|ended| std::panic::resume_unwind(ended.into_panic()))
 }
 
 /// Shares out the memory that this node was given, or that there is.
