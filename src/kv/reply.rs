@@ -106,6 +106,7 @@ impl Redirect {
     }
 }
 
+const REPLY_TOO_LARGE: &str = "reply too large, ask for less at a time";
 const VALUE_TOO_LARGE: &str = "value is larger than ";
 
 /// An error, by its first word and the rest.
@@ -154,7 +155,7 @@ impl ReplyError {
     /// More than one reply may carry.
     #[must_use]
     pub fn reply_too_large() -> Self {
-        Self::err("reply too large, ask for less at a time")
+        Self::err(REPLY_TOO_LARGE)
     }
 
     /// `ERR syntax error`.
@@ -283,6 +284,12 @@ impl Reply {
             }
             reply => reply,
         }
+    }
+
+    /// Whether it is [`ReplyError::reply_too_large`].
+    #[must_use]
+    pub fn is_too_large(&self) -> bool {
+        matches!(self, Self::Error(error) if error.code == "ERR" && error.text == REPLY_TOO_LARGE)
     }
 
     /// 1 or 0.

@@ -49,7 +49,7 @@ pub(super) async fn submit(
     work: Work,
     mode: Mode,
 ) -> Option<Vec<Reply>> {
-    match router.submit(vec![(Target::Group(group), work)], mode).await.pop()?.outcome {
+    match router.submit([(Target::Group(group), work)], mode).await.pop()?.outcome {
         Outcome::Done(replies) => Some(replies),
         Outcome::NotDone(_) | Outcome::Unknown => None,
     }

@@ -330,7 +330,7 @@ async fn compare(router: &Router, group: GroupId, name: u64) -> AdminResponse {
         ));
     }
     let work = Work::Keys(vec![Ask { command, session: None }]);
-    match &router.submit(vec![(Target::Group(group), work)], Mode::Cluster).await[..] {
+    match &router.submit([(Target::Group(group), work)], Mode::Cluster).await[..] {
         [settled] if matches!(settled.outcome, Outcome::Done(_)) => AdminResponse::Started,
         _ => AdminResponse::Failed(format!("{group} does not answer: see `eraftctl status`")),
     }

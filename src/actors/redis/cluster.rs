@@ -194,7 +194,7 @@ pub(super) async fn of_bucket(caller: &Caller, bucket: Bucket, command: Command)
         return error.into();
     }
     let work = Work::Keys(vec![Ask { command, session: None }]);
-    let ticket = caller.router.submit(vec![(Target::Bucket(bucket), work)], Mode::Cluster);
+    let ticket = caller.router.submit([(Target::Bucket(bucket), work)], Mode::Cluster);
     match ticket.await.pop() {
         Some(settled) => match settled.outcome {
             Outcome::Done(mut replies) => replies.pop().unwrap_or(Reply::Nil),

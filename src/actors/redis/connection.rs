@@ -18,7 +18,7 @@ use super::held::Held;
 use super::output::Output;
 use super::silence::Silence;
 use super::transaction::Transaction;
-use super::turn::{Turn, ValueSize};
+use super::turn::{Few, Turn, ValueSize};
 use super::{cluster, together};
 use crate::actors::doors::Guest;
 use crate::actors::rounds::Round;
@@ -38,7 +38,7 @@ use tracking::Tracking;
 
 /// What was found in the read buffer.
 struct Taken {
-    requests: Vec<Request>,
+    requests: Few<Request>,
     trouble: Option<ProtocolError>,
     /// Nothing whole is left in it.
     starved: bool,
@@ -51,9 +51,17 @@ struct Batch {
     /// Messages that are on their way: then there is nothing else in the batch.
     rounds: Vec<Round>,
     /// How each command of the turn is answered.
-    pending: Vec<Pending>,
+    pending: Few<Pending>,
     /// Those whose replies may be of any size, by their places.
     long: Vec<(usize, Words)>,
+}
+
+impl Batch {
+    /// An empty one, for about so many commands.
+    fn new(start: Instant, size: &ValueSize, commands: usize) -> Self {
+        let (turn, pending) = (Turn::new(size, commands), Few::with_capacity(commands));
+        Self { start, turn, rounds: Vec::new(), pending, long: Vec::new() }
+    }
 }
 
 /// A command that is to be answered.
@@ -210,6 +218,7 @@ impl Connection {
                     .await?
                 {
                     Next::Read(0) => return Ok(()),
+                    _ if self.caller.entry.is_killed() => return Ok(()),
                     Next::Read(_) | Next::News => {}
                     Next::MustGo => return output.finish(true).await,
                     Next::Outstayed => {
@@ -241,7 +250,7 @@ impl Connection {
 
     /// Cuts the commands that have arrived out of the buffer, up to one turn's worth.
     fn take(&self, decoder: &mut Decoder, buffer: &mut BytesMut) -> Taken {
-        let mut taken = Taken { requests: Vec::new(), trouble: None, starved: false };
+        let mut taken = Taken { requests: Few::new(), trouble: None, starved: false };
         let mut bytes = 0;
         while taken.requests.len() < limits::PIPELINE_COMMANDS_MAX
             && bytes < limits::PIPELINE_BYTES_MAX
@@ -298,7 +307,7 @@ impl Connection {
             return Ok(());
         }
         if let Err(command) = batch.turn.data(&self.caller.router, bucket, command) {
-            self.flush(batch, output).await?;
+            Box::pin(self.flush(batch, output)).await?;
             let taken = batch.turn.data(&self.caller.router, bucket, command);
             assert!(taken.is_ok(), "an empty turn takes any command");
         }
@@ -365,19 +374,13 @@ impl Connection {
         command: Command,
         output: &mut Output<'_, S>,
     ) -> std::io::Result<Reply> {
-        let mut alone = Batch {
-            start,
-            turn: Turn::new(&self.value_size),
-            rounds: Vec::new(),
-            pending: Vec::new(),
-            long: Vec::new(),
-        };
+        let mut alone = Batch::new(start, &self.value_size, 1);
         self.data(&mut alone, command, output).await?;
-        Ok(self.finish(alone.turn).await.into_iter().next().unwrap_or(Reply::Nil))
+        Ok(self.finish(&mut alone.turn).await.into_iter().next().unwrap_or(Reply::Nil))
     }
 
     /// The replies to a turn, once there is room for them.
-    async fn finish(&mut self, turn: Turn) -> Vec<Reply> {
+    async fn finish(&mut self, turn: &mut Turn) -> Few<Reply> {
         if turn.asks_for_values() {
             let likely = self.caller.port.registry.sizes.likely();
             self.answers.hold(turn.string_bytes(&self.value_size, likely)).await;
@@ -396,7 +399,7 @@ impl Drop for Connection {
 enum Next {
     /// So many bytes came; 0: none will come any more.
     Read(usize),
-    /// There may be a message for it.
+    /// There may be a message for it, or it was killed.
     News,
     /// The node stops, and the client has nothing under way; or it has been idle for too long.
     MustGo,

@@ -43,6 +43,6 @@ pub(super) async fn dump_file(caller: &Caller) -> Reply {
 async fn ask(caller: &Caller, command: FunctionCommand) -> Reply {
     let target = Target::Bucket(command.bucket());
     let work = Work::Keys(vec![Ask { command: command.into(), session: None }]);
-    let mut settled = caller.router.submit(vec![(target, work)], Mode::Cluster).await;
+    let mut settled = caller.router.submit([(target, work)], Mode::Cluster).await;
     settled.pop().and_then(|one| one.into_replies(1).pop()).unwrap_or(Reply::Nil)
 }

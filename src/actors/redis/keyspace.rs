@@ -103,13 +103,10 @@ fn groups(caller: &Caller) -> Result<Vec<GroupId>, Reply> {
 
 /// The reply of each group, errors among them.
 async fn ask_each(caller: &Caller, groups: Vec<GroupId>, command: Command) -> Vec<Reply> {
-    let units = groups
-        .into_iter()
-        .map(|group| {
-            let ask = Ask { command: command.clone(), session: None };
-            (Target::Group(group), Work::Keys(vec![ask]))
-        })
-        .collect();
+    let units = groups.into_iter().map(|group| {
+        let ask = Ask { command: command.clone(), session: None };
+        (Target::Group(group), Work::Keys(vec![ask]))
+    });
     let settled = caller.router.submit(units, Mode::Cluster).await;
     settled
         .into_iter()

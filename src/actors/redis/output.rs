@@ -119,7 +119,12 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
             if written == 0 {
                 return Err(io::ErrorKind::WriteZero.into());
             }
-            gathered.advance(written);
+            if written == gathered.len() {
+                // The next replies take the same place, which the processor may still have at hand.
+                gathered.clear();
+            } else {
+                gathered.advance(written);
+            }
             entry.stir();
             Counter::BytesOut.add(written);
             Counter::Writes.add(1);
@@ -139,10 +144,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
     /// # Errors
     /// When the client is gone.
     pub(super) async fn read(&mut self, buffer: &mut BytesMut) -> io::Result<usize> {
-        let read = tokio::select! {
-            read = self.stream.read_buf(buffer) => read,
-            () = self.entry.killed() => Ok(0),
-        };
+        let read = self.stream.read_buf(buffer).await;
         self.entry.stir();
         Counter::Reads.add(1);
         read.inspect(|bytes| Counter::BytesIn.add(*bytes))
@@ -156,7 +158,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
     pub(super) async fn finish(&mut self, linger: bool) -> io::Result<()> {
         tokio::time::timeout(self.patience, self.stream.shutdown()).await??;
         if linger {
-            let mut sink = [0; 4096];
+            // Not an array, for which every connection would have room all the time.
+            let mut sink = vec![0; 4096];
             let drain =
                 async { while self.stream.read(&mut sink).await.is_ok_and(|read| read > 0) {} };
             let _ = tokio::time::timeout(LINGER, drain).await;

@@ -16,6 +16,7 @@ use crate::kv::Words;
 use crate::kv::parse::{KillFilter, Resolved};
 use crate::net::resp::RespVersion;
 use bytes::Bytes;
+use nix::time::{ClockId, clock_gettime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
@@ -92,7 +93,7 @@ pub(crate) struct Entry {
     /// What it gets without asking.
     pub ear: Arc<Ear>,
     since: Instant,
-    /// When something last came in or was taken, milliseconds after `since`.
+    /// When something last came in or was taken, by [`coarse_millis`].
     stirred: AtomicU64,
     /// Bytes of requests that are not whole yet.
     held: AtomicUsize,
@@ -207,7 +208,7 @@ impl Registry {
             local: canonical(local),
             ear: Ear::new(id),
             since: Instant::now(),
-            stirred: AtomicU64::new(0),
+            stirred: AtomicU64::new(coarse_millis()),
             held: AtomicUsize::new(0),
             owed: AtomicUsize::new(0),
             about: Mutex::default(),
@@ -349,13 +350,12 @@ impl Entry {
 
     /// Since something last came in or was taken.
     pub(super) fn idle(&self) -> Duration {
-        self.since.elapsed().saturating_sub(Duration::from_millis(self.stirred.load(Relaxed)))
+        Duration::from_millis(coarse_millis().saturating_sub(self.stirred.load(Relaxed)))
     }
 
     /// Something came in, or was taken.
     pub(crate) fn stir(&self) {
-        let age = self.since.elapsed().as_millis();
-        self.stirred.store(u64::try_from(age).unwrap_or(u64::MAX), Relaxed);
+        self.stirred.store(coarse_millis(), Relaxed);
     }
 
     /// So many bytes are here of requests that are not whole yet.
@@ -436,6 +436,8 @@ impl Entry {
     fn kill(&self) {
         self.killed.store(true, Relaxed);
         self.kill.notify_one();
+        // Between two commands it listens to that alone.
+        self.ear.stir();
     }
 
     /// Whether it was killed.
@@ -449,6 +451,13 @@ impl Entry {
             self.kill.notified().await;
         }
     }
+}
+
+/// The time as of the kernel's last tick, 10 ms ago at most, which is quicker to tell than the exact
+/// one (`clock_gettime(2)`, `time(7)`).
+fn coarse_millis() -> u64 {
+    let time = clock_gettime(ClockId::CLOCK_MONOTONIC_COARSE).expect("Linux has it since 2.6.32");
+    Duration::from(time).as_millis() as u64
 }
 
 /// An IPv4 address as such, also where one socket listens for both kinds.

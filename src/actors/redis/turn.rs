@@ -10,12 +10,13 @@
 
 use super::cluster;
 use crate::actors::rounds::Round;
-use crate::actors::router::{Mode, Router, Settled, Target};
+use crate::actors::router::{Mode, Router, Settled, Target, Ticket, trouble_reply};
 use crate::ids::{Bucket, NodeId};
 use crate::kv::parse::Split;
 use crate::kv::{Command, Reply, ReplyError};
 use crate::limits;
 use crate::net::message::{Ask, Outcome, Refusal, Work};
+use smallvec::SmallVec;
 
 /// Where a unit of several commands ends, bytes; a larger command goes alone.
 const UNIT_BYTES_TARGET: usize = limits::ENTRY_BYTES_MAX / 2;
@@ -25,11 +26,14 @@ const READY_BYTES_MAX: usize = 1024 * 1024;
 /// one unit, beyond which it answers with errors.
 const VALUES_BYTES_TARGET: usize = 32 * 1024 * 1024;
 
-/// Where a command's reply comes from.
+/// Something of each command or unit of a turn. Of a client without a pipeline that is one.
+pub(super) type Few<T> = SmallVec<[T; 1]>;
+
+/// Where a command's reply comes from: the next one of a unit, or of a unit for each part.
 enum Origin {
     Ready(Reply),
-    Unit { unit: usize, position: usize, bucket: Bucket },
-    Split { split: Split, parts: Vec<(usize, usize)> },
+    Unit { unit: usize, bucket: Bucket },
+    Split { split: Box<Split>, units: Vec<usize> },
 }
 
 struct Draft {
@@ -40,8 +44,8 @@ struct Draft {
 
 /// See the module's first lines.
 pub(super) struct Turn {
-    units: Vec<Draft>,
-    origins: Vec<Origin>,
+    units: Few<Draft>,
+    origins: Few<Origin>,
     ready_bytes: usize,
     /// Strings asked for: they may be large, while elements of collections rarely are.
     strings: usize,
@@ -79,11 +83,11 @@ impl ValueSize {
 }
 
 impl Turn {
-    /// An empty turn of a connection with values of this size.
-    pub(super) fn new(size: &ValueSize) -> Self {
+    /// An empty turn of a connection with values of this size, for about so many commands.
+    pub(super) fn new(size: &ValueSize, commands: usize) -> Self {
         Self {
-            units: Vec::new(),
-            origins: Vec::new(),
+            units: Few::new(),
+            origins: Few::with_capacity(commands),
             ready_bytes: 0,
             strings: 0,
             values: 0,
@@ -140,8 +144,8 @@ impl Turn {
         self.values += values;
         self.strings += strings_of(&command);
         self.is_brief |= matches!(command, Command::Within { .. });
-        let position = self.push(unit, command, bytes);
-        self.origins.push(Origin::Unit { unit, position, bucket });
+        self.push(unit, command, bytes);
+        self.origins.push(Origin::Unit { unit, bucket });
         Ok(())
     }
 
@@ -159,7 +163,7 @@ impl Turn {
         }
         self.values += values;
         self.strings += split.parts.iter().map(|part| strings_of(&part.command)).sum::<usize>();
-        let mut parts = Vec::with_capacity(split.parts.len());
+        let mut units = Vec::with_capacity(split.parts.len());
         for part in &mut split.parts {
             // The part's command is not needed to join the replies.
             let command = std::mem::replace(&mut part.command, Command::DbSize);
@@ -175,9 +179,10 @@ impl Turn {
                 Some(unit) => unit,
                 None => self.begin(target),
             };
-            parts.push((unit, self.push(unit, command, bytes)));
+            self.push(unit, command, bytes);
+            units.push(unit);
         }
-        self.origins.push(Origin::Split { split, parts });
+        self.origins.push(Origin::Split { split: Box::new(split), units });
         Ok(())
     }
 
@@ -190,49 +195,54 @@ impl Turn {
     }
 
     fn begin(&mut self, target: Target) -> usize {
-        self.units.push(Draft { target, asks: Vec::new(), bytes: 0 });
+        // Mostly all commands go to one group.
+        let expected = if self.units.is_empty() { self.origins.capacity() } else { 0 };
+        self.units.push(Draft { target, asks: Vec::with_capacity(expected), bytes: 0 });
         self.units.len() - 1
     }
 
-    fn push(&mut self, unit: usize, command: Command, bytes: usize) -> usize {
+    fn push(&mut self, unit: usize, command: Command, bytes: usize) {
         let unit = &mut self.units[unit];
         unit.bytes += bytes;
         unit.asks.push(Ask { command, session: None });
-        unit.asks.len() - 1
     }
 
-    /// Sends everything off; the replies, in order.
-    pub(super) async fn finish(self, router: &Router, mode: Mode) -> Vec<Reply> {
-        let counts: Vec<usize> = self.units.iter().map(|unit| unit.asks.len()).collect();
-        let is_brief = self.is_brief;
-        let units = self.units.into_iter().map(|unit| {
-            let asks = if is_brief { in_order(unit.asks) } else { unit.asks };
+    /// Sends everything off; the replies, in order. It is not to be used any more.
+    pub(super) async fn finish(&mut self, router: &Router, mode: Mode) -> Few<Reply> {
+        let settled = match self.submit(router, mode) {
+            Some(ticket) => ticket.await,
+            None => Few::new(),
+        };
+        let mut replies = self.replies(settled, router, mode);
+        for reply in &mut replies {
+            if let Reply::Redirect(redirect) = *reply {
+                *reply = Box::pin(cluster::moved(router, redirect)).await.into();
+            }
+        }
+        replies
+    }
+
+    fn submit(&mut self, router: &Router, mode: Mode) -> Option<Ticket> {
+        let units = self.units.drain(..).map(|unit| {
+            let asks = if self.is_brief { in_order(unit.asks) } else { unit.asks };
             (unit.target, Work::Keys(asks))
         });
-        let units: Vec<_> = units.collect();
-        let settled = if units.is_empty() { Vec::new() } else { router.submit(units, mode).await };
-        let leaders: Vec<Option<NodeId>> = settled.iter().map(|one| leader_of(one, mode)).collect();
-        let mut outcomes: Vec<Vec<Reply>> =
-            settled.into_iter().zip(counts).map(|(one, count)| one.into_replies(count)).collect();
-        // Each place is taken once.
-        let mut take = |(unit, position): (usize, usize)| {
-            let reply = outcomes.get_mut(unit).and_then(|replies| replies.get_mut(position));
-            match reply.map(|reply| std::mem::replace(reply, Reply::Nil)) {
-                Some(reply) => reply,
-                None => ReplyError::outcome_unknown("the reply was lost").into(),
-            }
-        };
-        let mut replies: Vec<Reply> = Vec::with_capacity(self.origins.len());
-        let mut news = Vec::new();
-        for origin in self.origins {
+        (units.len() > 0).then(|| router.submit(units, mode))
+    }
+
+    /// Puts together what has become of its units, and sends on what scripts have published.
+    fn replies(&mut self, settled: Few<Settled>, router: &Router, mode: Mode) -> Few<Reply> {
+        let mut units: Few<_> = settled.into_iter().map(|one| Answered::of(one, mode)).collect();
+        let (mut replies, mut news) = (Few::with_capacity(self.origins.len()), Vec::new());
+        for origin in self.origins.drain(..) {
             let reply = match origin {
                 Origin::Ready(reply) => reply,
-                Origin::Unit { unit, position, bucket } => match leaders.get(unit) {
-                    Some(Some(leader)) => cluster::led_by(router, bucket, *leader).into(),
-                    _ => take((unit, position)),
+                Origin::Unit { unit, bucket } => match units[unit].leader {
+                    Some(leader) => cluster::led_by(router, bucket, leader).into(),
+                    None => units[unit].next(),
                 },
-                Origin::Split { split, parts } => {
-                    let replies = parts.into_iter().map(|part| match take(part) {
+                Origin::Split { split, units: own } => {
+                    let replies = own.into_iter().map(|unit| match units[unit].next() {
                         Reply::Redirect(redirect) => redirect.to_error().into(),
                         reply => reply,
                     });
@@ -240,13 +250,42 @@ impl Turn {
                 }
             };
             replies.push(match reply.without_news(&mut news) {
-                Reply::Redirect(redirect) => cluster::moved(router, redirect).await.into(),
                 Reply::Error(error) => error.in_redis_words().into(),
                 reply => reply,
             });
         }
-        Round::send(&router.shared(), news);
+        if !news.is_empty() {
+            Round::send(&router.shared(), news);
+        }
         replies
+    }
+}
+
+/// The replies of a unit, taken one by one.
+struct Answered {
+    replies: std::vec::IntoIter<Reply>,
+    /// What each command is told if the unit has no replies.
+    trouble: Option<Reply>,
+    /// On the cluster port: the node to which its client has to go.
+    leader: Option<NodeId>,
+}
+
+impl Answered {
+    fn of(Settled { outcome, hint }: Settled, mode: Mode) -> Self {
+        let leader = match outcome {
+            Outcome::NotDone(Refusal::NotLeader(leader)) if mode == Mode::Here => leader,
+            _ => None,
+        };
+        let (replies, trouble) = match outcome {
+            Outcome::Done(replies) => (replies, None),
+            trouble => (Vec::new(), Some(trouble_reply(&trouble, hint.as_deref()))),
+        };
+        Self { replies: replies.into_iter(), trouble, leader }
+    }
+
+    fn next(&mut self) -> Reply {
+        let lost = || ReplyError::outcome_unknown("the reply was lost").into();
+        self.replies.next().or_else(|| self.trouble.clone()).unwrap_or_else(lost)
     }
 }
 
@@ -256,14 +295,6 @@ fn in_order(asks: Vec<Ask>) -> Vec<Ask> {
         return asks;
     }
     asks.into_iter().map(|ask| Ask { command: ask.command.at_length(), ..ask }).collect()
-}
-
-/// On the cluster port: the node to which the client of a unit has to go.
-fn leader_of(settled: &Settled, mode: Mode) -> Option<NodeId> {
-    match settled.outcome {
-        Outcome::NotDone(Refusal::NotLeader(leader)) if mode == Mode::Here => leader,
-        _ => None,
-    }
 }
 
 fn target_of(router: &Router, bucket: Bucket) -> Target {
@@ -340,7 +371,7 @@ mod tests {
     }
 
     fn turn() -> Turn {
-        Turn::new(&ValueSize::unknown(8 * MIB))
+        Turn::new(&ValueSize::unknown(8 * MIB), 1)
     }
 
     fn append(value: usize) -> Command {
@@ -396,7 +427,7 @@ mod tests {
     fn the_values_of_one_turn_are_bounded_by_what_was_seen() {
         let router = router();
         let taken = |size: &ValueSize| {
-            let mut turn = Turn::new(size);
+            let mut turn = Turn::new(size, 1);
             let get = || Command::Get { key: Bytes::from_static(b"k") };
             (0..2_000).take_while(|_| turn.data(&router, Bucket(1), get()).is_ok()).count()
         };

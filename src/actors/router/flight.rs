@@ -83,9 +83,9 @@ struct Inner {
     shared: Arc<Shared>,
     worker: u16,
     sessions: Sessions,
-    flights: BTreeMap<UnitId, Flight>,
+    flights: BTreeMap<UnitId, Box<Flight>>,
     /// Those that wait for long where they were sent: see `rests`.
-    resting: BTreeMap<UnitId, Flight>,
+    resting: BTreeMap<UnitId, Box<Flight>>,
     is_looking: bool,
     last_unit: u64,
     outgoing: BTreeMap<Destination, Vec<Unit>>,
@@ -302,12 +302,17 @@ impl Router {
     }
 
     /// Sends units on their way. They leave at the end of this turn of the event loop.
-    pub fn submit(&self, units: Vec<(Target, Work)>, mode: Mode) -> Ticket {
+    pub fn submit(
+        &self,
+        units: impl IntoIterator<Item = (Target, Work), IntoIter: ExactSizeIterator>,
+        mode: Mode,
+    ) -> Ticket {
+        let units = units.into_iter();
         let (ticket, promises) = ticket(units.len());
         let mut inner = self.0.borrow_mut();
         inner.refresh();
         let now = inner.shared.mono();
-        for ((target, mut work), promise) in units.into_iter().zip(promises) {
+        for ((target, mut work), promise) in units.zip(promises) {
             inner.renew(&mut work);
             inner.admit(target, work, mode, Sink::Asker(promise), now);
         }
@@ -505,7 +510,7 @@ impl Inner {
     fn insert(&mut self, flight: Flight) -> UnitId {
         self.last_unit += 1;
         let id = UnitId(self.last_unit);
-        self.flights.insert(id, flight);
+        self.flights.insert(id, Box::new(flight));
         id
     }
 

@@ -70,7 +70,7 @@ mod tests {
     fn the_replies_of_parts_are_in_their_places() {
         actix_rt::System::new().block_on(async {
             let (ticket, mut promises) = ticket(1);
-            let sink = Sink::Asker(promises.pop().unwrap());
+            let sink = Sink::Asker(promises.next().unwrap());
             let first = vec![Reply::Integer(0), Reply::Nil, Reply::Nil, Reply::Nil];
             let gather = Gather::new(first, 3, sink);
             let outer = Sink::Part(gather.clone(), vec![1, 3]);

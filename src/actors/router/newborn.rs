@@ -18,6 +18,9 @@ impl Router {
 
     /// Waits as long as the level is still to rise to one that will do.
     pub async fn grow(&self, will_do: impl Fn(u32) -> bool) {
+        if will_do(self.level()) {
+            return;
+        }
         let (newborn, began) = (&self.shared().life.newborn, Instant::now());
         while !will_do(self.level()) && newborn.load(Relaxed) && began.elapsed() < PATIENCE {
             tokio::time::sleep(LOOK).await;

@@ -3,6 +3,7 @@
 use crate::kv::{Reply, ReplyError};
 use crate::limits::UNIT_BYTES_MAX;
 use crate::net::message::{Outcome, Refusal};
+use smallvec::SmallVec;
 use std::cell::RefCell;
 use std::future::Future;
 use std::pin::Pin;
@@ -59,7 +60,7 @@ pub fn trouble_reply(outcome: &Outcome, hint: Option<&str>) -> Reply {
 
 #[derive(Debug)]
 struct State {
-    settled: Vec<Option<Settled>>,
+    settled: SmallVec<[Option<Settled>; 1]>,
     missing: usize,
     waker: Option<Waker>,
 }
@@ -76,11 +77,11 @@ pub(super) struct Promise {
 }
 
 /// A ticket for `units` units and a promise for each.
-pub(super) fn ticket(units: usize) -> (Ticket, Vec<Promise>) {
+pub(super) fn ticket(units: usize) -> (Ticket, impl Iterator<Item = Promise>) {
     let settled = std::iter::repeat_with(|| None).take(units).collect();
     let state = Rc::new(RefCell::new(State { settled, missing: units, waker: None }));
-    let promises = (0..units).map(|position| Promise { state: state.clone(), position }).collect();
-    (Ticket(state), promises)
+    let ticket = Ticket(state.clone());
+    (ticket, (0..units).map(move |position| Promise { state: state.clone(), position }))
 }
 
 impl Promise {
@@ -99,7 +100,7 @@ impl Promise {
 }
 
 impl Future for Ticket {
-    type Output = Vec<Settled>;
+    type Output = SmallVec<[Settled; 1]>;
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         let mut state = self.0.borrow_mut();

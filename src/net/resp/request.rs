@@ -354,6 +354,8 @@ impl Decoder {
             _ if length == 0 && room > 4 * READ_BYTES => {
                 *buffer = BytesMut::with_capacity(READ_BYTES);
             }
+            // From its start again: the processor may still have that at hand.
+            _ if length == 0 => buffer.reserve(READ_BYTES),
             _ if room < READ_BYTES / 4 => buffer.reserve(READ_BYTES),
             _ => {}
         }

@@ -3,7 +3,7 @@
 use super::{Batch, Connection, Inlet, Pending};
 use crate::actors::cycles;
 use crate::actors::redis::output::Output;
-use crate::actors::redis::turn::Turn;
+use crate::actors::redis::turn::Few;
 use crate::actors::redis::{keyspace, server};
 use crate::actors::rounds::Round;
 use crate::kv::parse::{
@@ -19,18 +19,12 @@ use tokio::io::{AsyncRead, AsyncWrite};
 impl Connection {
     pub(super) async fn run<S: AsyncRead + AsyncWrite + Unpin>(
         &mut self,
-        requests: Vec<Request>,
+        requests: Few<Request>,
         inlet: &mut Inlet,
         output: &mut Output<'_, S>,
     ) -> std::io::Result<()> {
         cycles::took(requests.len());
-        let mut batch = Batch {
-            start: Instant::now(),
-            turn: Turn::new(&self.value_size),
-            rounds: Vec::new(),
-            pending: Vec::with_capacity(requests.len()),
-            long: Vec::new(),
-        };
+        let mut batch = Batch::new(Instant::now(), &self.value_size, requests.len());
         let mut last = None;
         for request in requests {
             if batch.turn.is_full() {
@@ -102,7 +96,7 @@ impl Connection {
         let is_ping = found.is_some_and(|found| found.command.id == Name::Ping);
         match parsed {
             Ok(Parsed::Data(Command::Words(words))) if words.patience().is_some() => {
-                let reply = self.wait(batch, words, asked, inlet, output).await?;
+                let reply = Box::pin(self.wait(batch, words, asked, inlet, output)).await?;
                 // To wait is not to be slow.
                 batch.start = Instant::now();
                 batch.turn.ready(reply);
@@ -143,7 +137,7 @@ impl Connection {
                 self.exec(batch, output).await?;
             }
             Ok(Parsed::Connection(ConnectionCommand::Watch(keys))) => {
-                self.watch(batch, keys, output).await?;
+                Box::pin(self.watch(batch, keys, output)).await?;
             }
             Ok(Parsed::Connection(command)) => {
                 if command == ConnectionCommand::Sync {
@@ -159,13 +153,13 @@ impl Connection {
             // What concerns more than its own keys waits for what came before it.
             Ok(Parsed::Cluster(command)) => {
                 self.flush(batch, output).await?;
-                batch.turn.ready(keyspace::run(&self.caller, command).await);
+                batch.turn.ready(Box::pin(keyspace::run(&self.caller, command)).await);
             }
             Ok(Parsed::Script(command)) => {
                 self.flush(batch, output).await?;
                 let known = self.check(&Command::Script(command.clone())).await;
                 batch.turn.ready(match known {
-                    Ok(()) => keyspace::script(&self.caller, command).await,
+                    Ok(()) => Box::pin(keyspace::script(&self.caller, command)).await,
                     Err(error) => error.into(),
                 });
             }

@@ -33,7 +33,7 @@ struct Fetched {
 impl Fetched {
     fn ask(&self, number: Option<u32>) -> Ticket {
         let wanted = Wanted { reply: self.reply, words: self.words.clone(), number };
-        self.router.submit(vec![(Target::Bucket(self.bucket), Work::Piece(wanted))], self.mode)
+        self.router.submit([(Target::Bucket(self.bucket), Work::Piece(wanted))], self.mode)
     }
 
     /// A piece, or what went wrong.

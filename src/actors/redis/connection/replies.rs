@@ -24,9 +24,8 @@ impl Connection {
         if batch.pending.is_empty() {
             return Ok(());
         }
-        let turn = std::mem::replace(&mut batch.turn, Turn::new(&self.value_size));
-        let asked = turn.asks_for_values();
-        let mut replies = self.finish(turn).await;
+        let asked = batch.turn.asks_for_values();
+        let mut replies = self.finish(&mut batch.turn).await;
         for round in batch.rounds.drain(..) {
             replies.push(Reply::Integer(round.count().await));
         }
@@ -35,16 +34,15 @@ impl Connection {
         self.note_slow(&batch.pending, took);
         let mut largest = 0;
         let mut long = std::mem::take(&mut batch.long).into_iter().peekable();
-        let too_large = Reply::from(ReplyError::reply_too_large());
         // What comes after a write of this turn must not be seen by a read before it.
-        let may_repeat =
-            replies.contains(&too_large) && batch.pending.iter().all(Pending::only_reads);
+        let may_repeat = replies.iter().any(Reply::is_too_large)
+            && batch.pending.iter().all(Pending::only_reads);
         for (place, (mut reply, pending)) in
             replies.into_iter().zip(batch.pending.drain(..)).enumerate()
         {
             let words = long.next_if(|(at, _)| *at == place).map(|(_, words)| words);
-            let words = words.filter(|_| reply == too_large);
-            let is_repeated = may_repeat && words.is_none() && reply == too_large;
+            let words = words.filter(|_| reply.is_too_large());
+            let is_repeated = may_repeat && words.is_none() && reply.is_too_large();
             if is_repeated && pending.is(Name::MGet) && pending.is_shown {
                 let keys = &pending.request.arguments[1..];
                 Box::pin(self.tell_values(keys, pending.version, output)).await?;
@@ -66,7 +64,7 @@ impl Connection {
             self.count_within(&pending, took, &reply);
             if let Some(words) = words {
                 if pending.is_shown {
-                    self.tell_at_length(&words, pending.version, output).await?;
+                    Box::pin(self.tell_at_length(&words, pending.version, output)).await?;
                 }
                 continue;
             }
@@ -84,7 +82,7 @@ impl Connection {
             output.write().await?;
             self.answers.answered();
         }
-        batch.turn = Turn::new(&self.value_size);
+        batch.turn = Turn::new(&self.value_size, 1);
         Ok(())
     }
 

@@ -50,12 +50,12 @@ impl Connection {
             }
             Ok(exec) if exec.is_plain() => self.data(batch, exec.command, output).await?,
             Ok(exec) => {
-                let reply = self.ask(batch, exec.command.clone(), output).await?;
+                let reply = Box::pin(self.ask(batch, exec.command.clone(), output)).await?;
                 let mut later = Vec::new();
                 if let Reply::Array(_) = reply {
                     self.use_database(database);
                     for what in exec.later() {
-                        later.push(self.follow(what).await);
+                        later.push(Box::pin(self.follow(what)).await);
                     }
                 }
                 batch.turn.ready(exec.answer(reply, later));

@@ -36,7 +36,7 @@ impl Router {
         let target = command.bucket().map_or(Target::Bucket(crate::ids::Bucket(0)), Target::Bucket);
         let work = Work::Await(Await { command, since, millis: millis.min(REST_MILLIS) });
         let (ticket, mut promises) = ticket(1);
-        let promise = promises.pop().expect("one for one");
+        let promise = promises.next().expect("one for one");
         let id = {
             let mut inner = self.0.borrow_mut();
             inner.refresh();
@@ -76,7 +76,7 @@ impl Router {
             target
         };
         // Nobody waits for the answer.
-        drop(self.submit(vec![(target, Work::Forget(vec![id]))], Mode::Cluster));
+        drop(self.submit([(target, Work::Forget(vec![id]))], Mode::Cluster));
     }
 }
 

@@ -1,8 +1,7 @@
 //! What follows from time: units that have waited are sent again, or given up.
 
 use super::{
-    Destination, Flight, Inner, MOVING_MILLIS, Moving, Observer, Place, Router, extra_millis,
-    not_done,
+    Destination, Inner, MOVING_MILLIS, Moving, Observer, Place, Router, extra_millis, not_done,
 };
 use crate::net::message::{Refusal, UnitId};
 use std::time::Duration;
@@ -27,8 +26,9 @@ impl Router {
         drop(inner);
         let router = self.clone();
         tokio::task::spawn_local(async move {
-            let ends =
-                |router: &Self| !router.0.borrow().flights.values().any(Flight::awaits_bucket);
+            let ends = |router: &Self| {
+                !router.0.borrow().flights.values().any(|flight| flight.awaits_bucket())
+            };
             loop {
                 tokio::time::sleep(Duration::from_millis(MOVING_MILLIS)).await;
                 if !router.guarded("units on the move", Inner::sweep) || ends(&router) {

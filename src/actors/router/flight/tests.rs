@@ -19,7 +19,7 @@ fn append(value: &Bytes) -> Ask {
 
 fn submit(router: &Router) -> (Ticket, UnitId) {
     let work = Work::Keys(vec![append(&Bytes::from_static(b"v"))]);
-    let ticket = router.submit(vec![(Target::Group(GroupId(3)), work)], Mode::Cluster);
+    let ticket = router.submit([(Target::Group(GroupId(3)), work)], Mode::Cluster);
     (ticket, UnitId(router.0.borrow().last_unit))
 }
 
@@ -120,7 +120,7 @@ fn a_read_that_an_observer_here_cannot_answer_is_put_to_the_leader() {
         router.0.borrow_mut().boards.insert(group, board);
         let submit = |command| {
             let work = Work::Keys(vec![Ask { command, session: None }]);
-            let ticket = router.submit(vec![(Target::Group(group), work)], Mode::Here);
+            let ticket = router.submit([(Target::Group(group), work)], Mode::Here);
             (ticket, UnitId(router.0.borrow().last_unit))
         };
         let place = |unit| router.0.borrow().flights[&unit].place;
@@ -149,7 +149,7 @@ fn on_the_cluster_port_a_unit_waits_for_a_leader_and_is_told_where_it_is() {
         router.0.borrow_mut().boards.insert(group, board.clone());
         let submit = || {
             let work = Work::Keys(vec![append(&Bytes::from_static(b"v"))]);
-            let ticket = router.submit(vec![(Target::Group(group), work)], Mode::Here);
+            let ticket = router.submit([(Target::Group(group), work)], Mode::Here);
             (ticket, UnitId(router.0.borrow().last_unit))
         };
         let place = |unit| router.0.borrow().flights[&unit].place;
@@ -187,7 +187,7 @@ fn a_node_without_a_replica_does_not_take_itself_for_the_leader_for_ever() {
         router.shared().set_routing(Arc::new(Routing::new(Arc::new(table))));
         assert_eq!(router.leader(group), Some(own), "a guess");
         let work = Work::Keys(vec![append(&Bytes::from_static(b"v"))]);
-        let _ticket = router.submit(vec![(Target::Group(group), work)], Mode::Cluster);
+        let _ticket = router.submit([(Target::Group(group), work)], Mode::Cluster);
         router.0.borrow_mut().flush();
         assert_eq!(router.leader(group), Some(NodeId(2)));
     });
