@@ -8,86 +8,16 @@ use crate::net::message::{Answer, Ask, Outcome, Refusal, UnitId, Work};
 use crate::raft::{ChangeKind, Entry, EntryKind, Membership, MembershipChange, SnapshotMeta};
 use crate::rows::{RowGeneration, generation_prefix};
 use crate::shard::Table;
-use crate::store::state::{
-    Batch, BatchNumber, Command, ModelStore, Overlay, StateError, StateStats, StateStore, StateView,
-};
+use crate::store::state::{BatchNumber, Command, Flaky, ModelStore, Overlay, StateStore};
 use crate::time::{MonoMillis, UnixMillis};
 use bytes::Bytes;
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, mpsc};
 
 const ONE: GroupId = GroupId(1);
 const TWO: GroupId = GroupId(2);
 const LIFE: Generation = Generation(1);
-
-#[derive(Default)]
-struct Flaky {
-    store: ModelStore,
-    broken: AtomicBool,
-    /// `a` for each row that was announced, `r` for each that was read.
-    asked: Mutex<String>,
-}
-
-impl Flaky {
-    fn check(&self) -> Result<(), StateError> {
-        if self.broken.load(Relaxed) {
-            Err(StateError::Fatal("a bad sector".into()))
-        } else {
-            Ok(())
-        }
-    }
-}
-
-impl StateStore for Flaky {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
-        self.check()?;
-        self.asked.lock().unwrap().push('r');
-        self.store.get(key)
-    }
-
-    fn waits_for_disk(&self) -> bool {
-        self.store.waits_for_disk()
-    }
-
-    fn announce(&self, _: &[u8]) {
-        self.asked.lock().unwrap().push('a');
-    }
-
-    fn range(
-        &self,
-        from: &[u8],
-        to: &[u8],
-        each: &mut dyn FnMut(&[u8], &[u8]) -> bool,
-    ) -> Result<(), StateError> {
-        self.check()?;
-        self.store.range(from, to, each)
-    }
-
-    fn write(&self, batches: &[Arc<Batch>]) -> Result<(), StateError> {
-        self.store.write(batches)
-    }
-
-    fn persist(&self) -> Result<(), StateError> {
-        self.store.persist()
-    }
-
-    fn view(&self) -> Box<dyn StateView> {
-        self.store.view()
-    }
-
-    fn maintain(&self) -> Result<(), StateError> {
-        self.store.maintain()
-    }
-
-    fn reclaim(&self) -> Result<(), StateError> {
-        self.store.reclaim()
-    }
-
-    fn stats(&self) -> StateStats {
-        self.store.stats()
-    }
-}
 
 #[derive(Default)]
 struct Heard {

@@ -27,6 +27,8 @@ mod edition;
 mod files;
 mod filter;
 mod fjall;
+#[cfg(test)]
+mod flaky;
 mod freezing;
 mod guide;
 mod guided;
@@ -60,6 +62,8 @@ mod tests;
 pub use batch::{Batch, BatchNumber, FrozenBatch, OverlayId, ROW_OVERHEAD_BYTES};
 pub use chunk::{Chunk, next_chunk};
 pub use fjall::FjallStore;
+#[cfg(test)]
+pub(crate) use flaky::Flaky;
 pub use journal::{JournalCut, JournalError};
 pub use model::ModelStore;
 pub use options::FjallOptions;

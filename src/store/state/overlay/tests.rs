@@ -2,45 +2,13 @@
 
 use super::*;
 use crate::store::state::tests::one_row;
-use crate::store::state::{Batch, ModelStore, ROW_OVERHEAD_BYTES, StateStats, StateView};
+use crate::store::state::{Flaky, ModelStore, ROW_OVERHEAD_BYTES};
 use proptest::prelude::*;
 
 /// Reads that fail are not mistaken for rows that are missing.
 #[test]
 fn the_overlay_remembers_a_failed_read() {
-    struct Broken;
-    impl StateStore for Broken {
-        fn get(&self, _: &[u8]) -> Result<Option<Bytes>, StateError> {
-            Err(StateError::Fatal("no".to_string()))
-        }
-        fn range(
-            &self,
-            _: &[u8],
-            _: &[u8],
-            _: &mut dyn FnMut(&[u8], &[u8]) -> bool,
-        ) -> Result<(), StateError> {
-            Err(StateError::Fatal("no".to_string()))
-        }
-        fn write(&self, _: &[Arc<Batch>]) -> Result<(), StateError> {
-            Ok(())
-        }
-        fn persist(&self) -> Result<(), StateError> {
-            Ok(())
-        }
-        fn view(&self) -> Box<dyn StateView> {
-            ModelStore::default().view()
-        }
-        fn maintain(&self) -> Result<(), StateError> {
-            Ok(())
-        }
-        fn reclaim(&self) -> Result<(), StateError> {
-            Ok(())
-        }
-        fn stats(&self) -> StateStats {
-            StateStats::default()
-        }
-    }
-    let mut overlay = Overlay::new(Arc::new(Broken));
+    let mut overlay = Overlay::new(Arc::new(Flaky { broken: true.into(), ..Flaky::default() }));
     overlay.put(b"a".to_vec(), Bytes::new());
     assert!(overlay.get(b"a").is_some() && overlay.take_error().is_none());
     assert_eq!(overlay.get(b"b"), None);
