@@ -4,9 +4,11 @@
 //! All keys of one command belong to one group. Variants and fields are only ever appended: a variant's
 //! position is its name in the log and on the wire.
 
+mod levels;
+mod options;
+
 use super::acl::Rights;
 use super::eval::{Eval, ScriptCommand};
-use super::flow::BRIEF_BYTES_MAX;
 use super::functions::FunctionCommand;
 use super::spec::flag;
 use super::whole::ClusterWide;
@@ -14,106 +16,12 @@ use super::words::Words;
 use crate::database::{shown, stored};
 use crate::ids::{Bucket, NodeId};
 use crate::shard::bucket_of;
-use crate::time::UnixMillis;
 use bytes::Bytes;
+pub use options::{
+    Condition, Deadline, Describe, ExpireCondition, Expiry, GetExpiry, ScanPage, TtlUnit,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-
-/// When SET and its kin write.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Condition {
-    /// In any case.
-    #[default]
-    Always,
-    /// Only if the key is not there (NX).
-    IfAbsent,
-    /// Only if the key is there (XX).
-    IfPresent,
-}
-
-/// A point in time, as a client gives it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Deadline {
-    /// Milliseconds from the replicated time at which the command is applied; may be negative.
-    After(i64),
-    /// Milliseconds since the epoch; may lie in the past or be negative.
-    At(i64),
-}
-
-impl Deadline {
-    /// The instant, given the replicated time; `None` if it cannot be told in 63 bits.
-    #[must_use]
-    pub fn instant(self, now: UnixMillis) -> Option<i64> {
-        match self {
-            Self::After(millis) => i64::try_from(now.0).ok()?.checked_add(millis),
-            Self::At(millis) => Some(millis),
-        }
-    }
-}
-
-/// What SET does with the key's expiry.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Expiry {
-    /// The key does not expire any more.
-    #[default]
-    Clear,
-    /// It stays as it was (KEEPTTL).
-    Keep,
-    /// The key expires then.
-    Set(Deadline),
-}
-
-/// What GETEX does with the key's expiry.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum GetExpiry {
-    /// Nothing.
-    Keep,
-    /// The key does not expire any more (PERSIST).
-    Persist,
-    /// The key expires then.
-    Set(Deadline),
-}
-
-/// When EXPIRE and its kin write. Several may be given (XX with GT or LT).
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ExpireCondition {
-    /// NX: only if the key does not expire.
-    pub if_none: bool,
-    /// XX: only if it does.
-    pub if_some: bool,
-    /// GT: only if the new deadline is later. A key that does not expire counts as expiring never.
-    pub if_later: bool,
-    /// LT: only if the new deadline is earlier.
-    pub if_earlier: bool,
-}
-
-/// In which unit a deadline is asked for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum TtlUnit {
-    /// TTL: seconds left.
-    SecondsLeft,
-    /// PTTL: milliseconds left.
-    MillisLeft,
-    /// EXPIRETIME: seconds since the epoch.
-    Seconds,
-    /// PEXPIRETIME: milliseconds since the epoch.
-    Millis,
-}
-
-/// A page of a group's keys, as SCAN and KEYS need it. See [`super::scan`] for the cursor.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ScanPage {
-    /// Where to go on: bucket and hash; 0 is the start.
-    pub cursor: u64,
-    /// No bucket at or above this one is looked at.
-    pub until: u16,
-    /// About how many keys to look at.
-    pub count: u32,
-    /// Only keys that match this glob.
-    pub pattern: Option<Bytes>,
-    /// Only keys of this type, as TYPE names it.
-    pub kind: Option<Bytes>,
-}
 
 /// See the module's first lines.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -322,38 +230,6 @@ pub enum Command {
     Traced(Box<Command>),
 }
 
-/// The feature level from which on all nodes know [`Command::IncrByDecimal`].
-const DECIMALS_LEVEL: u32 = 2;
-/// The same for [`Command::Words`], [`Command::Together`] and [`Command::Watch`].
-const TYPES_LEVEL: u32 = 3;
-/// The same for [`Command::Eval`] and all that follow it.
-const SCRIPTS_LEVEL: u32 = 4;
-/// The first feature level at which replies may be of any size, and replicas are compared.
-const FLOW_LEVEL: u32 = 5;
-/// The first feature level at which values are dumped and backed up.
-const DUMPS_LEVEL: u32 = 6;
-/// The first feature level with functions, users, and all of OBJECT.
-const FUNCTIONS_LEVEL: u32 = 7;
-/// The first feature level with SWAPDB and [`Command::Traced`].
-const SWAP_LEVEL: u32 = 8;
-
-/// What may be asked of a key besides its value.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Describe {
-    /// OBJECT ENCODING: `int`, `embstr` or `raw`.
-    Encoding,
-    /// MEMORY USAGE: bytes of key, value and row.
-    Memory,
-    /// OBJECT REFCOUNT.
-    References,
-    /// OBJECT IDLETIME.
-    IdleTime,
-    /// OBJECT FREQ.
-    Frequency,
-    /// As PTTL, for INFO: it counts as no hit.
-    MillisLeft,
-}
-
 /// Where each command has its keys, for those who read them and for those who change them.
 macro_rules! any_key {
     ($command:expr, $is_wanted:expr, $iter:ident, $any_key:ident) => {
@@ -413,78 +289,7 @@ macro_rules! any_key {
 }
 
 impl Command {
-    /// Makes it the command that a cluster of this feature level has for the same.
-    pub fn renew(&mut self, level: u32) {
-        if level >= DECIMALS_LEVEL
-            && let Self::IncrByFloat { key, by } = self
-        {
-            *self = Self::IncrByDecimal { key: std::mem::take(key), by: std::mem::take(by) };
-        }
-        if let Self::Together { commands, .. } = self {
-            commands.iter_mut().for_each(|command| command.renew(level));
-        }
-    }
-
-    /// Whether a cluster would do it better at a later feature level than this, or only then.
-    #[must_use]
-    pub fn awaits(&self, level: u32) -> bool {
-        !self.is_known(level) || level < DECIMALS_LEVEL && matches!(self, Self::IncrByFloat { .. })
-    }
-
-    /// Whether all nodes of a cluster of this feature level know it.
-    #[must_use]
-    pub fn is_known(&self, level: u32) -> bool {
-        match self {
-            Self::Whole { what: ClusterWide::Swap(..), .. } | Self::Traced(_) => {
-                level >= SWAP_LEVEL
-            }
-            Self::Limited { command, .. } => level >= FUNCTIONS_LEVEL && command.is_known(level),
-            Self::Call { .. } | Self::Script(ScriptCommand::Function(_)) => {
-                level >= FUNCTIONS_LEVEL
-            }
-            Self::Eval(_)
-            | Self::Script(_)
-            | Self::Whole { .. }
-            | Self::Move { .. }
-            | Self::DbSizes
-            | Self::RandomKeyOf { .. }
-            | Self::FlushDatabase { .. } => level >= SCRIPTS_LEVEL,
-            Self::Together { commands, .. } => {
-                level >= TYPES_LEVEL && commands.iter().all(|command| command.is_known(level))
-            }
-            Self::Words(words) => level >= words.spec().level,
-            Self::Within { words, .. } => level >= FLOW_LEVEL.max(words.spec().level),
-            Self::Watch { .. } => level >= TYPES_LEVEL,
-            Self::Compare { .. } => level >= FLOW_LEVEL,
-            Self::Save { .. } => level >= DUMPS_LEVEL,
-            Self::Describe { what: Describe::Encoding | Describe::Memory, .. } => true,
-            Self::Describe { .. } => level >= FUNCTIONS_LEVEL,
-            _ => true,
-        }
-    }
-
-    /// Whether it is a script with keys, and all nodes know [`Command::Traced`].
-    #[must_use]
-    pub fn is_traceable(&self, level: u32) -> bool {
-        /// The trace names them, beside a reply that may be as large as any.
-        const KEYS_BYTES_MAX: usize = 64 * 1024;
-        let (Self::Eval(eval) | Self::Call { eval, .. }) = self else { return false };
-        let bytes: usize = eval.keys.iter().map(|key| key.len() + 1).sum();
-        level >= SWAP_LEVEL && (1..=KEYS_BYTES_MAX).contains(&bytes)
-    }
-
-    /// The same that asks for a short reply, if the reply may be of any size and all nodes know how to go on then.
-    #[must_use]
-    pub fn briefly(self, level: u32) -> Self {
-        match self {
-            Self::Words(words) if words.spec().flows && level >= FLOW_LEVEL => {
-                Self::Within { words, bytes: BRIEF_BYTES_MAX }
-            }
-            command => command,
-        }
-    }
-
-    /// The same that asks for all of it at once.
+    /// The same that asks for all of its reply at once.
     #[must_use]
     pub fn at_length(self) -> Self {
         match self {
