@@ -65,4 +65,11 @@ mod tests {
         assert_eq!(routing.group_of(Bucket(5050)), None);
         assert_eq!(routing.group_of(Bucket(BUCKETS)), None);
     }
+
+    #[test]
+    fn one_group_may_have_all() {
+        let routing = Routing::new(Arc::new(Table::found(&plan(3, 1)).expect("a good plan")));
+        let owners = [0, BUCKETS - 1, BUCKETS].map(|bucket| routing.group_of(Bucket(bucket)));
+        assert_eq!(owners, [Some(GroupId(1)), Some(GroupId(1)), None]);
+    }
 }

@@ -58,3 +58,25 @@ impl Known {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use metrics_exporter_prometheus::PrometheusBuilder;
+
+    #[test]
+    fn all_threads_name_the_same_pairs() {
+        let recorder = PrometheusBuilder::new().build_recorder();
+        let count = |slots: &mut dyn Iterator<Item = u16>| {
+            let mut known = Known::default();
+            let all = || slots.for_each(|slot| known.count((Bucket(0), Bucket(slot))));
+            ::metrics::with_local_recorder(&recorder, all);
+        };
+        count(&mut (1..=100));
+        count(&mut (1..=100).rev());
+        let page = recorder.handle().render();
+        let counts = page.lines().filter(|line| line.starts_with("eraft_"));
+        assert_eq!(counts.filter(|line| line.ends_with("} 2")).count(), NAMED_MAX, "{page}");
+        assert!(page.contains("{slots=\"others\"} 72"), "{page}");
+    }
+}
