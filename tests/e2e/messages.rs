@@ -60,3 +60,20 @@ fn a_listener_of_the_newer_protocol_goes_on_with_commands() {
     assert_eq!(cluster.client(3).line("SPUBLISH shard:news x"), Reply::Integer(1));
     assert!(is(&next(&mut client), &["smessage", "shard:news", "x"]));
 }
+
+/// If each name cost as much as all before it, the node would stand still for minutes.
+#[test]
+fn one_client_listens_to_very_many_channels_and_watches_as_many_keys() {
+    let cluster = Cluster::start();
+    let names = Vec::from_iter((0..300_000).map(|at| format!("{{user}}:{at}")));
+    let with =
+        |command| Vec::from_iter([command].into_iter().chain(names.iter().map(String::as_str)));
+    let mut client = cluster.client(1);
+    assert_eq!(client.command(&with("WATCH")), client.line("UNWATCH"));
+    client.line("SSUBSCRIBE apart");
+    for (command, last) in [("SUBSCRIBE", 300_000), ("UNSUBSCRIBE", 0)] {
+        client.command(&with(command));
+        let confirmation = (1..names.len()).map(|_| client.read().expect("one for each")).last();
+        assert_eq!(confirmation.expect("there are many").items()[2], Reply::Integer(last));
+    }
+}

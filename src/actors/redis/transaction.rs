@@ -5,6 +5,7 @@ use crate::kv::parse::{ConnectionCommand, Parsed, Resolved, ServerCommand, Split
 use crate::kv::{Command, News, Reply, ReplyError};
 use crate::limits;
 use bytes::Bytes;
+use indexmap::IndexMap;
 
 /// What the words of a transaction may take in memory: as much as those of one command.
 const KEPT_BYTES_MAX: usize = 128 * 1024 * 1024;
@@ -17,7 +18,7 @@ pub(super) struct Transaction {
     /// Between MULTI and EXEC.
     queue: Option<Queue>,
     /// Keys, and from which moment on their changes count.
-    watched: Vec<(Bytes, u64)>,
+    watched: IndexMap<Bytes, u64>,
     /// What was queued, from EXEC until it is taken to be counted.
     pub(super) executed: Vec<(Resolved, Vec<Bytes>)>,
 }
@@ -95,14 +96,12 @@ impl Transaction {
     pub(super) fn watch(&mut self, keys: Vec<Bytes>, since: u64) {
         for key in keys {
             // Watched again, it still counts from the first time on.
-            if !self.watched.iter().any(|(known, _)| *known == key) {
-                self.watched.push((key, since));
-            }
+            self.watched.entry(key).or_insert(since);
         }
     }
 
     pub(super) fn unwatch(&mut self) {
-        self.watched.clear();
+        self.watched = IndexMap::new();
     }
 
     /// DISCARD.
@@ -169,7 +168,7 @@ impl Transaction {
         let Some(queue) = self.queue.take() else {
             return Err(ReplyError::err("EXEC without MULTI").into());
         };
-        let watched = std::mem::take(&mut self.watched);
+        let watched = Vec::from_iter(std::mem::take(&mut self.watched));
         if queue.has_failed {
             let text = "Transaction discarded because of previous errors.";
             return Err(ReplyError::new("EXECABORT", text).into());

@@ -23,11 +23,13 @@ pub(super) struct Listening {
     shared: Arc<Shared>,
     entry: Arc<Entry>,
     topics: BTreeSet<(Topic, Bytes)>,
+    /// How many of each kind.
+    counts: [usize; 3],
 }
 
 impl Listening {
     pub(super) fn new(shared: Arc<Shared>, entry: Arc<Entry>) -> Self {
-        Self { shared, entry, topics: BTreeSet::new() }
+        Self { shared, entry, topics: BTreeSet::new(), counts: [0; 3] }
     }
 
     /// Whether these rights allow all that it listens to.
@@ -48,14 +50,16 @@ impl Listening {
     fn listen(&mut self, topic: Topic, name: &Bytes) {
         if self.topics.insert((topic, name.clone())) {
             self.shared.hub.listen(&self.entry.ear, topic, name);
-            self.entry.change(|about| about.topics[topic as usize] += 1);
+            self.counts[topic as usize] += 1;
+            self.show();
         }
     }
 
     fn leave(&mut self, topic: Topic, name: &Bytes) {
         if self.topics.remove(&(topic, name.clone())) {
             self.shared.hub.leave(&self.entry.ear, topic, name);
-            self.entry.change(|about| about.topics[topic as usize] -= 1);
+            self.counts[topic as usize] -= 1;
+            self.show();
         }
     }
 
@@ -63,15 +67,21 @@ impl Listening {
         for (topic, name) in std::mem::take(&mut self.topics) {
             self.shared.hub.leave(&self.entry.ear, topic, &name);
         }
-        self.entry.change(|about| about.topics = [0; 3]);
+        self.counts = [0; 3];
+        self.show();
         while let Ok(Some(_)) = self.entry.ear.next() {}
+    }
+
+    /// For CLIENT LIST.
+    fn show(&self) {
+        self.entry.change(|about| about.topics = self.counts);
     }
 
     /// What a client is told of the number of its topics: channels of SSUBSCRIBE count apart.
     fn count(&self, topic: Topic) -> Reply {
-        let is_sharded = topic == Topic::Sharded;
-        let like = self.topics.iter().filter(|(other, _)| (*other == Topic::Sharded) == is_sharded);
-        Reply::Integer(i64::try_from(like.count()).unwrap_or(i64::MAX))
+        let sharded = self.counts[Topic::Sharded as usize];
+        let like = if topic == Topic::Sharded { sharded } else { self.topics.len() - sharded };
+        Reply::Integer(i64::try_from(like).unwrap_or(i64::MAX))
     }
 }
 
@@ -150,7 +160,11 @@ impl Connection {
             Topic::Sharded => "sunsubscribe",
         };
         if names.is_empty() {
-            let like = self.listening.topics.iter().filter(|(other, _)| *other == topic);
+            let like = self
+                .listening
+                .topics
+                .range((topic, Bytes::new())..)
+                .take_while(|(other, _)| *other == topic);
             names = like.map(|(_, name)| name.clone()).collect();
         }
         if names.is_empty() {
