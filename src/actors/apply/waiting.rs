@@ -23,8 +23,8 @@ pub(in crate::actors::apply) type Name = (ReplyTo, UnitId);
 #[derive(Debug, Default)]
 pub(in crate::actors::apply) struct Waiting {
     clients: BTreeMap<Name, Client>,
-    /// At each key, in the order in which they are told.
-    queues: BTreeMap<Bytes, BTreeSet<(UnixMillis, Name)>>,
+    /// At each key.
+    queues: BTreeMap<Bytes, Queue>,
     /// When each gives up.
     ends: BTreeSet<(MonoMillis, Name)>,
     /// When it is looked again whether something was left at a key.
@@ -37,9 +37,41 @@ pub(in crate::actors::apply) struct Waiting {
     left: BTreeSet<Bytes>,
 }
 
+/// See [`Words::rivals`].
+type Rivals = Option<(&'static str, Bytes)>;
+
+#[derive(Debug, Default)]
+struct Queue {
+    /// In the order in which they are told.
+    order: BTreeSet<(UnixMillis, Name)>,
+    /// How many of them there are of each kind.
+    kinds: BTreeMap<Rivals, usize>,
+}
+
+impl Queue {
+    fn join(&mut self, name: Name, client: &Client) {
+        // A command may name a key twice.
+        if self.order.insert((client.since, name)) {
+            *self.kinds.entry(client.rivals.clone()).or_default() += 1;
+        }
+    }
+
+    fn leave(&mut self, name: Name, client: &Client) {
+        if self.order.remove(&(client.since, name))
+            && let Some(count) = self.kinds.get_mut(&client.rivals)
+        {
+            *count -= 1;
+            if *count == 0 {
+                self.kinds.remove(&client.rivals);
+            }
+        }
+    }
+}
+
 #[derive(Debug)]
 struct Client {
     words: Words,
+    rivals: Rivals,
     since: UnixMillis,
     until: MonoMillis,
 }
@@ -78,11 +110,12 @@ impl Waiting {
     ) {
         self.remove(name);
         let until = MonoMillis(now.0.saturating_add(wait.millis));
-        for key in words.sources() {
-            self.queues.entry(key.clone()).or_default().insert((wait.since, name));
+        let client = Client { rivals: words.rivals(), words, since: wait.since, until };
+        for key in client.words.sources() {
+            self.queues.entry(key.clone()).or_default().join(name, &client);
         }
         self.ends.insert((until, name));
-        self.clients.insert(name, Client { words, since: wait.since, until });
+        self.clients.insert(name, client);
     }
 
     /// Forgets a client.
@@ -91,8 +124,8 @@ impl Waiting {
         self.ends.remove(&(client.until, name));
         for key in client.words.sources() {
             if let Some(queue) = self.queues.get_mut(key) {
-                queue.remove(&(client.since, name));
-                if queue.is_empty() {
+                queue.leave(name, &client);
+                if queue.order.is_empty() {
                     self.queues.remove(key);
                     self.misses.remove(key);
                     self.left.insert(key.clone());
@@ -114,16 +147,21 @@ impl Waiting {
             // Those of a node that is gone do not come: each time twice as many are told.
             let misses = self.misses.get(key).copied().unwrap_or(0);
             let mut spare = (1_usize << misses.min(16)) - 1;
-            for (_, name) in self.queues.get(key).into_iter().flatten() {
+            let queue = self.queues.get(key);
+            let kinds = queue.map_or(0, |queue| queue.kinds.len());
+            for (_, name) in queue.into_iter().flat_map(|queue| &queue.order) {
                 let Some(client) = self.clients.get(name) else { continue };
                 if known.contains(name) {
                     continue;
                 }
-                let rivals = client.words.rivals();
-                let is_empty = rivals.as_ref().is_some_and(|rivals| empty.contains(rivals));
+                let is_empty = client.rivals.as_ref().is_some_and(|rivals| empty.contains(rivals));
                 if is_empty || !ends(&client.words, key) {
-                    empty.extend(rivals);
+                    empty.extend(&client.rivals);
                     if called.len() == before || spare == 0 {
+                        // Thousands may wait behind it, for whom there is nothing either.
+                        if empty.len() == kinds {
+                            break;
+                        }
                         continue;
                     }
                     spare -= 1;
@@ -226,6 +264,22 @@ mod tests {
         assert_eq!(called(&mut waiting, "a", 1, 19), [2]);
         assert!(waiting.take_looks(MonoMillis(18 + PATIENCE_MILLIS)).is_empty());
         assert_eq!(waiting.take_looks(MonoMillis(19 + PATIENCE_MILLIS)).len(), 1);
+    }
+
+    #[test]
+    fn who_finds_nothing_stands_in_the_way_of_its_rivals_alone() {
+        let mut waiting = Waiting::default();
+        let lines = ["BLPOP a a 0", "BLPOP a 0", "XREAD BLOCK 0 STREAMS a 1", "BZPOPMIN a 0"];
+        (0..).zip(lines).for_each(|(unit, line)| keep(&mut waiting, unit, line, unit));
+        let (keys, mut tried) = (waiting.keys(), Vec::new());
+        let mut ends = |words: &Words, _: &Bytes| {
+            tried.push(words.spec().name);
+            words.spec().name == "bzpopmin"
+        };
+        assert_eq!(waiting.called(&keys, &mut ends, MonoMillis(0)), [name(3)]);
+        assert_eq!(tried, ["blpop", "xread", "bzpopmin"]);
+        (1..=2).for_each(|unit| waiting.remove(name(unit)));
+        assert!(waiting.queues.values().flat_map(|queue| queue.kinds.values()).eq([&1]));
     }
 
     #[test]
