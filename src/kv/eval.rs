@@ -2,12 +2,20 @@
 
 use super::functions::FunctionCommand;
 use super::reply::ReplyError;
-use crate::lua::Script;
+use crate::lua::{Grammar, Script};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 /// The longest script, bytes: each replica reads it within an entry.
 pub const SCRIPT_BYTES_MAX: usize = 1024 * 1024;
+
+/// The first feature level with [`Grammar::Wide`].
+const WIDE_LEVEL: u32 = 10;
+
+/// By which the entries of a feature level read scripts. What a group has taken, any level reads by the wide one.
+pub(in crate::kv) fn grammar_of(level: u32) -> Grammar {
+    if level >= WIDE_LEVEL { Grammar::Wide } else { Grammar::Narrow }
+}
 
 /// SHA-1 of a script's text: its name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -99,7 +107,7 @@ impl Prepared {
     ///
     /// # Errors
     /// When it is none.
-    pub fn new(text: &[u8]) -> Result<Self, ReplyError> {
+    pub fn new(text: &[u8], grammar: Grammar) -> Result<Self, ReplyError> {
         if text.len() > SCRIPT_BYTES_MAX {
             return Err(ReplyError::err(format!("script is larger than {SCRIPT_BYTES_MAX} bytes")));
         }
@@ -112,7 +120,7 @@ impl Prepared {
             // The line end stays, and with it the numbers of lines.
             body = &text[end..];
         }
-        let script = Script::new(body).map_err(|wrong| {
+        let script = Script::by(grammar, body).map_err(|wrong| {
             let text = format!("Error compiling script (new function): user_script:{wrong}");
             ReplyError::err(text)
         })?;
@@ -156,8 +164,9 @@ mod tests {
 
     #[test]
     fn the_first_line_may_say_something() {
-        let prepared =
-            |text: &str| Prepared::new(text.as_bytes()).map(|script| script.is_read_only);
+        let prepared = |text: &str| {
+            Prepared::new(text.as_bytes(), Grammar::Wide).map(|script| script.is_read_only)
+        };
         assert_eq!(prepared("return 1"), Ok(false));
         assert_eq!(prepared("#!lua\nreturn 1"), Ok(false));
         assert_eq!(prepared("#!lua flags=allow-stale,no-writes\r\nreturn 1"), Ok(true));
@@ -165,6 +174,6 @@ mod tests {
         {
             assert!(prepared(wrong).is_err(), "{wrong}");
         }
-        assert!(Prepared::new(&vec![b' '; SCRIPT_BYTES_MAX + 1]).is_err());
+        assert!(Prepared::new(&vec![b' '; SCRIPT_BYTES_MAX + 1], Grammar::Wide).is_err());
     }
 }

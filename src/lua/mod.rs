@@ -30,6 +30,7 @@ mod value;
 mod vm;
 
 pub use meter::{Excess, Limits, Meter};
+pub use parser::Grammar;
 pub use value::{
     Arguments, Constant, Function, Library, Machine, Native, Run as Call, Table, Text, Trouble,
     Value,
@@ -61,7 +62,15 @@ impl Script {
     /// # Errors
     /// When it is none.
     pub fn new(text: &[u8]) -> Result<Self, Wrong> {
-        compile(text).map(Self)
+        Self::by(Grammar::Wide, text)
+    }
+
+    /// The same by this grammar.
+    ///
+    /// # Errors
+    /// When it is none.
+    pub fn by(grammar: Grammar, text: &[u8]) -> Result<Self, Wrong> {
+        compile(text, grammar).map(Self)
     }
 
     /// Runs it in a new machine, and shows `finish` what it returned or what ended it: that falls apart with the
@@ -129,7 +138,7 @@ pub struct Run<'a> {
     pub limits: Limits,
 }
 
-fn compile(text: &[u8]) -> Result<Arc<code::Function>, Wrong> {
+fn compile(text: &[u8], grammar: Grammar) -> Result<Arc<code::Function>, Wrong> {
     let wrong = |(line, text)| Wrong { line, text };
-    compiler::compile(&parser::parse(text).map_err(wrong)?).map_err(wrong)
+    compiler::compile(&parser::parse(text, grammar).map_err(wrong)?).map_err(wrong)
 }

@@ -35,6 +35,16 @@ const BINARY: [(&str, u8, u8); 15] = [
 ];
 const UNARY: u8 = 8;
 
+/// Which scripts are taken. What both take means the same.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Grammar {
+    /// Each statement has the limit on the parts of an expression to itself.
+    #[default]
+    Wide,
+    /// Statements that follow each other share it, so 200 calls are too many: as earlier releases read.
+    Narrow,
+}
+
 struct Scope {
     body: FunctionBody,
     /// Variables that can be seen, the innermost last.
@@ -44,6 +54,7 @@ struct Scope {
 
 struct Parser<'a> {
     lexer: Lexer<'a>,
+    grammar: Grammar,
     token: Token,
     ahead: Option<Token>,
     /// The line of the present word, and of the one before it.
@@ -56,9 +67,10 @@ struct Parser<'a> {
 }
 
 /// Reads a script; what is wrong with it comes with the line.
-pub(super) fn parse(text: &[u8]) -> Result<FunctionBody, (u32, String)> {
+pub(super) fn parse(text: &[u8], grammar: Grammar) -> Result<FunctionBody, (u32, String)> {
     let mut parser = Parser {
         lexer: Lexer::new(text),
+        grammar,
         token: Token::End,
         ahead: None,
         line: 1,
@@ -231,7 +243,12 @@ impl Parser<'_> {
         let ends = ["end", "else", "elseif", "until"];
         while self.token != Token::End && !ends.iter().any(|end| self.is(end)) {
             let is_last = self.is("return") || self.is("break");
+            let before = self.height;
+            if self.grammar == Grammar::Wide {
+                self.height = 0;
+            }
             block.push(self.deeper(Self::statement)?);
+            self.height = self.height.max(before);
             self.take(";")?;
             if is_last {
                 break;

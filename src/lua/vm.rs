@@ -8,6 +8,7 @@ mod operations;
 use super::code::{self, ALL, Comparison, Op, Outer, ROW, Register};
 use super::library;
 use super::meter::{Excess, Meter};
+use super::parser::Grammar;
 use super::value::{
     Arguments, Body, Code, Function, Library, Machine, Native, Shared, Table, Text, Trouble, Value,
 };
@@ -38,6 +39,11 @@ const STEPS: u64 = 1_000;
 pub trait Host {
     /// A variable that is neither the script's nor Lua's.
     fn global(&mut self, name: &[u8]) -> Option<Value>;
+
+    /// By which `load` and `loadstring` read.
+    fn grammar(&self) -> Grammar {
+        Grammar::Wide
+    }
 
     /// Whether the script finds none of Lua's variables, and fails on a field that a library lacks.
     fn is_bare(&self) -> bool {
@@ -741,7 +747,7 @@ impl Machine for Vm<'_> {
         // What it becomes is larger than the text, and is counted before it is there.
         self.meter.walk(text.len() * 64)?;
         self.meter.has_room(text.len() * 64)?;
-        let function = super::compile(text).map_err(|trouble| {
+        let function = super::compile(text, self.host.grammar()).map_err(|trouble| {
             let first = String::from_utf8_lossy(
                 text.split(|byte| *byte == b'\n').next().unwrap_or_default(),
             );

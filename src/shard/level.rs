@@ -16,9 +16,10 @@
 //! | 7 | bitmaps, HyperLogLog, geo, fields that expire; `Command::Call`, `Limited`, `ScriptCommand::Function`, `Item::Functions`; entries of version 5; `ConfigCommand::Help`; `AdminRequest::Vitals`, `Samples` between nodes; users and settings: `ConfigCommand::Configure`, `ConfigQuery::WithSettings`, tables with settings; `PeerMessage::Ports` |
 //! | 8 | entries of version 6; `Command::Traced`, `ClusterWide::Swap`, `Reply::BigNumber`; WAIT in scripts, ranges of names among different scores, draws of HRANDFIELD, a limit for FUNCTION RESTORE; `PortMessage::Use`; REPLCONF, SYNC |
 //! | 9 | entries of version 7; no `redis.register_function` within a call |
+//! | 10 | entries of version 8; scripts with any number of statements; SDIFF, ZDIFF, ZINTERCARD and SORT read no more than they need |
 
 /// The newest level that this program knows.
-pub const LEVEL_NEWEST: u32 = 9;
+pub const LEVEL_NEWEST: u32 = 10;
 /// The level from which on large rows are packed on disk (`store::state`).
 pub const PACKED_LEVEL: u32 = 2;
 /// The level from which on there are users and settings, and nodes tell each other which keys change.

@@ -129,7 +129,7 @@ impl Machine {
         self.serves(eval)?;
         let prepared = match command {
             Command::Call { function, .. } => self.functions.find(function, false)?,
-            _ => self.scripts.take(eval)?,
+            _ => self.scripts.take(eval, self.budget.level())?,
         };
         // What only a leader knows is none of its business.
         let ahead = std::mem::take(&mut self.ahead);
@@ -153,7 +153,7 @@ impl Machine {
         self.serves(eval)?;
         let prepared = match command {
             Command::Call { function, .. } => self.functions.find(function, true)?,
-            _ => self.scripts.find(eval)?,
+            _ => self.scripts.find(eval, self.budget.level())?,
         };
         self.work.set(0);
         script::run(&prepared, eval, rights, &mut Reading { machine: self, rows, now })

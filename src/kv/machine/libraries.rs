@@ -4,11 +4,11 @@
 use super::fault::{Answer, OpenError};
 use super::layout::Layout;
 use super::state::Machine;
-use crate::kv::eval::{NO_WRITES, Prepared};
+use crate::kv::eval::{NO_WRITES, Prepared, grammar_of};
 use crate::kv::functions::{FunctionCommand, LIBRARIES_BYTES_MAX, Libraries, Policy, no_library};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::script::library::{RESTORE_STEPS_MAX, compile, load};
-use crate::lua::Script;
+use crate::lua::{Grammar, Script};
 use crate::rows::Rows;
 use crate::{codec, rdb};
 use bytes::Bytes;
@@ -49,7 +49,7 @@ impl Functions {
         }
         let script = match self.compiled.borrow_mut().entry(name.clone()) {
             Entry::Occupied(known) => known.get().clone(),
-            Entry::Vacant(new) => new.insert(compile(&library.text)?.1).clone(),
+            Entry::Vacant(new) => new.insert(compile(&library.text, Grammar::Wide)?.1).clone(),
         };
         Ok(Prepared { script, is_read_only, function: Some(function.name.clone()) })
     }
@@ -79,11 +79,12 @@ impl Machine {
                 return self.served_ranges();
             }
             FunctionCommand::Load(text, policy) => {
-                let (name, script) = compile(text)?;
+                let grammar = grammar_of(self.budget.level());
+                let (name, script) = compile(text, grammar)?;
                 if !make_room(&mut next, &name, text, *policy) {
                     return Err(taken(format_args!("'{}'", name.escape_ascii())).into());
                 }
-                next.add(name.clone(), load(text, &script)?.0)?;
+                next.add(name.clone(), load(text, &script, grammar)?.0)?;
                 reply = Reply::Bulk(name);
             }
             FunctionCommand::Restore(payload, policy) => {
@@ -152,11 +153,11 @@ fn restore(
     // All old ones go first: a function may have moved from one library to another.
     let (mut new, mut all_steps) = (Libraries::default(), 0);
     for text in texts {
-        let (name, script) = compile(&text)?;
+        let (name, script) = compile(&text, grammar_of(level))?;
         if new.by_name.contains_key(&name) || !make_room(libraries, &name, &text, policy) {
             return Err(taken(name.escape_ascii()));
         }
-        let (library, steps) = load(&text, &script)?;
+        let (library, steps) = load(&text, &script, grammar_of(level))?;
         all_steps += steps;
         if level >= ALL_STEPS_LEVEL && all_steps > RESTORE_STEPS_MAX {
             return Err(ReplyError::err(

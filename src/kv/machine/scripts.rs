@@ -7,8 +7,9 @@ use super::fault::{Answer, OpenError};
 use super::layout::Layout;
 use super::state::{Machine, Programs};
 use crate::codec;
-use crate::kv::eval::{Digest, Eval, Prepared, SCRIPT_BYTES_MAX, ScriptCommand};
+use crate::kv::eval::{Digest, Eval, Prepared, SCRIPT_BYTES_MAX, ScriptCommand, grammar_of};
 use crate::kv::reply::{Reply, ReplyError};
+use crate::lua::Grammar;
 use crate::rows::Rows;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,7 +41,7 @@ struct Known {
 
 impl Known {
     fn prepared(&self) -> Result<Prepared, ReplyError> {
-        self.prepared.get_or_init(|| Prepared::new(&self.text)).clone()
+        self.prepared.get_or_init(|| Prepared::new(&self.text, Grammar::Wide)).clone()
     }
 }
 
@@ -106,10 +107,10 @@ impl Scripts {
     }
 
     /// The script that is asked for, which is learnt if its text came along.
-    pub(super) fn take(&mut self, eval: &Eval) -> Result<Prepared, ReplyError> {
+    pub(super) fn take(&mut self, eval: &Eval, level: u32) -> Result<Prepared, ReplyError> {
         if !self.known.contains_key(&eval.name) {
             let text = eval.text.as_ref().ok_or_else(unknown)?;
-            let prepared = Prepared::new(text)?;
+            let prepared = Prepared::new(text, grammar_of(level))?;
             if Digest::of(text) != eval.name {
                 return Err(ReplyError::err("the script has another name"));
             }
@@ -124,10 +125,10 @@ impl Scripts {
         known.prepared()
     }
 
-    pub(super) fn find(&self, eval: &Eval) -> Result<Prepared, ReplyError> {
+    pub(super) fn find(&self, eval: &Eval, level: u32) -> Result<Prepared, ReplyError> {
         match (self.known.get(&eval.name), &eval.text) {
             (Some(known), _) => known.prepared(),
-            (None, Some(text)) => Prepared::new(text),
+            (None, Some(text)) => Prepared::new(text, grammar_of(level)),
             (None, None) => Err(unknown()),
         }
     }
@@ -161,7 +162,7 @@ impl Machine {
                 if let Some(known) = self.scripts.known.get(&name) {
                     known.prepared()?;
                 } else {
-                    Prepared::new(text)?;
+                    Prepared::new(text, grammar_of(self.budget.level()))?;
                     self.scripts.learn(name, text);
                 }
                 Ok(Reply::text(name.to_string()))
@@ -187,6 +188,7 @@ impl Machine {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shard::LEVEL_NEWEST;
 
     #[test]
     fn scripts_that_are_of_use_are_kept() {
@@ -202,13 +204,13 @@ mod tests {
             random: 0,
         };
         for number in 0..KNOWN_MAX {
-            scripts.take(&eval(number, true)).unwrap();
+            scripts.take(&eval(number, true), LEVEL_NEWEST).unwrap();
         }
-        scripts.take(&eval(0, false)).unwrap();
-        scripts.take(&eval(KNOWN_MAX, true)).unwrap();
+        scripts.take(&eval(0, false), LEVEL_NEWEST).unwrap();
+        scripts.take(&eval(KNOWN_MAX, true), LEVEL_NEWEST).unwrap();
         assert_eq!(scripts.known.len(), KNOWN_MAX);
-        assert!(scripts.take(&eval(0, false)).is_ok());
-        assert_eq!(scripts.take(&eval(1, false)).unwrap_err().code, "NOSCRIPT");
+        assert!(scripts.take(&eval(0, false), LEVEL_NEWEST).is_ok());
+        assert_eq!(scripts.take(&eval(1, false), LEVEL_NEWEST).unwrap_err().code, "NOSCRIPT");
         let bytes: usize = scripts.known.values().map(|known| known.text.len()).sum();
         assert_eq!((scripts.bytes, scripts.row.len()), (bytes, KNOWN_MAX));
     }

@@ -7,6 +7,7 @@ use crate::kv::functions::{FunctionCommand, Policy};
 use crate::kv::script::library;
 use crate::kv::spec::{Name, help};
 use crate::kv::{Command, Digest, Eval, Prepared, Reply, ReplyError, ScriptCommand};
+use crate::lua::Grammar;
 use bytes::Bytes;
 
 /// What no script is called, so that nobody knows it.
@@ -53,7 +54,7 @@ fn script(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
     let name = found.subcommand.map_or("", |subcommand| subcommand.name);
     let command = match (name, &arguments[arguments.len().min(2)..]) {
         ("load", [text]) => {
-            Prepared::new(text)?;
+            Prepared::new(text, Grammar::Wide)?;
             ScriptCommand::Load(text.clone())
         }
         ("exists", names) => {

@@ -9,12 +9,12 @@ use crate::kv::acl::Rights;
 use crate::kv::answer::{DamagedRow, Fault};
 use crate::kv::calls::{Call, End};
 use crate::kv::command::Command;
-use crate::kv::eval::{Digest, Eval, Prepared};
+use crate::kv::eval::{Digest, Eval, Prepared, grammar_of};
 use crate::kv::parse::{self, ConnectionCommand, Parsed, ServerCommand, across, chosen};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::{Found, Name, Spec, flag, lacks_subcommand, lookup, lookup_subcommand};
 use crate::kv::{News, number};
-use crate::lua::{Host, Library, Meter, Text, Trouble, Value};
+use crate::lua::{Grammar, Host, Library, Meter, Text, Trouble, Value};
 use bytes::Bytes;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -257,6 +257,10 @@ impl Host for Redis<'_> {
     fn global(&mut self, name: &[u8]) -> Option<Value> {
         let redis = if self.function.is_some() { &REDIS_OF_FUNCTIONS } else { &REDIS };
         (name == redis.name.as_bytes()).then_some(Value::Library(redis))
+    }
+
+    fn grammar(&self) -> Grammar {
+        grammar_of(self.keeper.level())
     }
 
     fn runs_library(&self) -> bool {

@@ -6,7 +6,7 @@ use super::{FUNCTION_SOURCE, LIMITS, told};
 use crate::kv::eval::SCRIPT_BYTES_MAX;
 use crate::kv::functions::Library;
 use crate::kv::reply::ReplyError;
-use crate::lua::{Host, Limits, Meter, Run, Script, Trouble, Value};
+use crate::lua::{Grammar, Host, Limits, Meter, Run, Script, Trouble, Value};
 use bytes::Bytes;
 use std::rc::Rc;
 
@@ -19,7 +19,7 @@ pub(in crate::kv) const RESTORE_STEPS_MAX: u64 = LIMITS.steps;
 const CHECK_STEPS: u64 = 10_000;
 
 /// The name of a library, and its instructions.
-pub(in crate::kv) fn compile(text: &[u8]) -> Result<(Bytes, Script), ReplyError> {
+pub(in crate::kv) fn compile(text: &[u8], grammar: Grammar) -> Result<(Bytes, Script), ReplyError> {
     if text.len() > SCRIPT_BYTES_MAX {
         return Err(ReplyError::err(format!("library is larger than {SCRIPT_BYTES_MAX} bytes")));
     }
@@ -32,7 +32,7 @@ pub(in crate::kv) fn compile(text: &[u8]) -> Result<(Bytes, Script), ReplyError>
     let name = name_of(&String::from_utf8_lossy(line)).map_err(ReplyError::err)?;
     let wrong =
         |wrong| ReplyError::err(format!("Error compiling function: {FUNCTION_SOURCE}:{wrong}"));
-    Ok((name, Script::new(body).map_err(wrong)?))
+    Ok((name, Script::by(grammar, body).map_err(wrong)?))
 }
 
 /// Of `lua name=…`.
@@ -57,7 +57,7 @@ fn name_of(line: &str) -> Result<Bytes, String> {
 /// Refuses a library that asks for more than [`BARE_REDIS`] while it loads; all other faults are left
 /// to [`load`]. That one shows it all of Lua, and must go on so: logs and rows hold such libraries.
 pub(in crate::kv) fn check(text: &[u8]) -> Result<(), ReplyError> {
-    let Ok((_, script)) = compile(text) else { return Ok(()) };
+    let Ok((_, script)) = compile(text, Grammar::Wide) else { return Ok(()) };
     let mut loading = Loading { is_bare: true, ..Loading::default() };
     let limits = Limits { steps: CHECK_STEPS + text.len() as u64, ..LOAD_LIMITS };
     let run = Run { name: FUNCTION_SOURCE, lists: &[], seed: 0, limits };
@@ -68,8 +68,12 @@ pub(in crate::kv) fn check(text: &[u8]) -> Result<(), ReplyError> {
 }
 
 /// Runs a library to learn its functions, and the steps that this takes.
-pub(in crate::kv) fn load(text: &Bytes, script: &Script) -> Result<(Library, u64), ReplyError> {
-    let mut loading = Loading::default();
+pub(in crate::kv) fn load(
+    text: &Bytes,
+    script: &Script,
+    grammar: Grammar,
+) -> Result<(Library, u64), ReplyError> {
+    let mut loading = Loading { grammar, ..Loading::default() };
     let run = Run { name: FUNCTION_SOURCE, lists: &[], seed: 0, limits: LOAD_LIMITS };
     let trouble = script.run(&mut loading, &run, |result| match result.err()? {
         Trouble::Excess(excess) => Some(format!("ERR FUNCTION LOAD timeout: {excess}")),
@@ -99,12 +103,17 @@ struct Loading {
     meter: Option<Rc<Meter>>,
     /// For a [`check`].
     is_bare: bool,
+    grammar: Grammar,
 }
 
 impl Host for Loading {
     fn global(&mut self, name: &[u8]) -> Option<Value> {
         let redis = if self.is_bare { &BARE_REDIS } else { &REDIS_OF_FUNCTIONS };
         (name == b"redis").then_some(Value::Library(redis))
+    }
+
+    fn grammar(&self) -> Grammar {
+        self.grammar
     }
 
     fn is_bare(&self) -> bool {
@@ -130,6 +139,6 @@ mod tests {
     fn what_a_port_refuses_still_loads_from_a_log() {
         let text = Bytes::from("#!lua name=l\nredis.register_function('f', math.floor)");
         assert!(check(&text).is_err());
-        assert!(load(&text, &compile(&text).unwrap().1).is_ok());
+        assert!(load(&text, &compile(&text, Grammar::Wide).unwrap().1, Grammar::Wide).is_ok());
     }
 }

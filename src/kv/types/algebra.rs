@@ -1,6 +1,6 @@
 //! What several sets have together, found one by one: it takes no memory, however large they are.
 
-use super::walk::{Walk, check_walk};
+use super::walk::{Walk, check_walk, is_walked};
 use crate::kv::answer::Fault;
 use crate::kv::keys::{Keys, Kind};
 use bytes::Bytes;
@@ -21,8 +21,12 @@ pub(super) enum Combine {
 /// The members that are asked for, as they stand in their trees: by their hashes.
 pub(super) struct Combined<'a> {
     how: Combine,
-    sets: Vec<(Walk<'a>, &'a Bytes)>,
-    /// Of a union: the next members, and whose they are.
+    /// Those that are gone through: all of a union, the smallest of an intersection; of a difference the first, and
+    /// others that are no larger.
+    walks: Vec<Walk<'a>>,
+    /// The others, which are asked for each member.
+    asked: Vec<&'a Bytes>,
+    /// The next members of a union, or of those that are taken from the first, and whose they are.
     next: BTreeMap<Bytes, Vec<usize>>,
 }
 
@@ -40,41 +44,68 @@ impl<'a> Combined<'a> {
         if how == Combine::Inter {
             sizes.sort_by_key(|((length, _), _)| *length);
         }
-        if let [((_, bytes), name), ..] = &sizes[..]
-            && how != Combine::Union
-        {
-            check_walk(keys.open(name)?.1, *bytes)?;
-        }
-        let sets = sizes.into_iter().map(|(_, name)| (Walk::new(name), name)).collect();
-        let mut combined = Self { how, sets, next: BTreeMap::new() };
+        let mut combined =
+            Self { how, walks: Vec::new(), asked: Vec::new(), next: BTreeMap::new() };
         if how == Combine::Union {
-            for at in 0..names.len() {
-                combined.turn_to(at, keys)?;
+            combined.walks.extend(names.iter().map(Walk::new));
+        } else if let [((_, first_bytes), first), others @ ..] = &sizes[..] {
+            let ground = keys.open(first)?.1;
+            check_walk(ground, *first_bytes)?;
+            combined.walks.push(Walk::new(first));
+            for ((_, bytes), name) in others {
+                if how == Combine::Diff && is_walked(ground, *bytes, *first_bytes) {
+                    combined.walks.push(Walk::new(name));
+                } else {
+                    combined.asked.push(name);
+                }
             }
+        }
+        for at in usize::from(how != Combine::Union)..combined.walks.len() {
+            combined.turn_to(at, keys)?;
         }
         Ok(combined)
     }
 
+    fn next_of(&mut self, at: usize, keys: &mut dyn Keys) -> Result<Option<Bytes>, Fault> {
+        let Some(walk) = self.walks.get_mut(at) else { return Ok(None) };
+        walk.next(keys, |element| element.key_from(0))
+    }
+
     /// The next member of one set waits for its turn.
     fn turn_to(&mut self, at: usize, keys: &mut dyn Keys) -> Result<(), Fault> {
-        if let Some(member) = self.sets[at].0.next(keys, |element| element.key_from(0))? {
+        if let Some(member) = self.next_of(at, keys)? {
             self.next.entry(member).or_default().push(at);
         }
         Ok(())
     }
 
+    /// Takes the first of the members that wait.
+    fn pop(&mut self, keys: &mut dyn Keys) -> Result<Option<Bytes>, Fault> {
+        let Some((member, owners)) = self.next.pop_first() else { return Ok(None) };
+        for at in owners {
+            self.turn_to(at, keys)?;
+        }
+        Ok(Some(member))
+    }
+
+    /// Passes over those that wait before this one; whether it is the next then.
+    fn meets(&mut self, member: &Bytes, keys: &mut dyn Keys) -> Result<bool, Fault> {
+        while self.next.first_key_value().is_some_and(|(next, _)| next < member) {
+            self.pop(keys)?;
+        }
+        Ok(self.next.first_key_value().is_some_and(|(next, _)| next == member))
+    }
+
     pub(super) fn next(&mut self, keys: &mut dyn Keys) -> Result<Option<Bytes>, Fault> {
         if self.how == Combine::Union {
-            let Some((member, owners)) = self.next.pop_first() else { return Ok(None) };
-            for at in owners {
-                self.turn_to(at, keys)?;
-            }
-            return Ok(Some(member));
+            return self.pop(keys);
         }
-        let Some(((first, _), others)) = self.sets.split_first_mut() else { return Ok(None) };
         let wants = self.how == Combine::Inter;
-        'members: while let Some(member) = first.next(keys, |element| element.key_from(0))? {
-            for (_, name) in &*others {
+        'members: while let Some(member) = self.next_of(0, keys)? {
+            if self.meets(&member, keys)? {
+                continue;
+            }
+            for name in &self.asked {
                 let (entry, ground) = keys.open(name)?;
                 let has = match entry.find(Kind::Set)? {
                     Some(set) => set.reader(ground).rank(&member)?.1,

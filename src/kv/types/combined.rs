@@ -3,7 +3,7 @@
 use super::arguments::{HASH_BYTES, count, hashed, integer, is, natural, paired, syntax};
 use super::ranges::store;
 use super::scores::{SCORE_BYTES, Scored, Scores, order, scored, shown};
-use super::walk::{Walk, check_walk, kept_max};
+use super::walk::{THRIFTY_LEVEL, Walk, check_walk, is_walked, kept_max};
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::keys::{Collection, Entry, Gathered, Keys, Kind, Value};
 use crate::kv::number;
@@ -129,10 +129,11 @@ fn score_in(keys: &mut dyn Keys, key: &Bytes, member: &Bytes) -> Result<Option<f
     Ok(has.then_some(1.0))
 }
 
-/// The members of a key's set that are kept, with the scores that they are given.
+/// The members of a key's set that are kept, with the scores that they are given: so many, or all if that is 0.
 fn chosen(
     keys: &mut dyn Keys,
     key: &Bytes,
+    limit: u64,
     mut judge: impl FnMut(&mut dyn Keys, &Bytes, f64) -> Result<Option<f64>, Fault>,
 ) -> Result<Vec<Scored>, Fault> {
     let (entry, ground) = keys.open(key)?;
@@ -144,7 +145,10 @@ fn chosen(
         true => scored(element),
         false => (element.key_from(HASH_BYTES), 1.0),
     };
-    while let Some((member, score)) = walk.next(keys, show)? {
+    let is_limited = limit > 0 && ground.level() >= THRIFTY_LEVEL;
+    while !(is_limited && found.len() as u64 == limit)
+        && let Some((member, score)) = walk.next(keys, show)?
+    {
         if let Some(score) = judge(keys, &member, score)? {
             bytes += SCORE_BYTES + member.len();
             found.push((member, score));
@@ -165,12 +169,46 @@ fn united(keys: &mut dyn Keys, wanted: &Wanted<'_>) -> Result<Vec<Scored>, Fault
     }
     let mut all: BTreeMap<Bytes, f64> = BTreeMap::new();
     for (name, weight) in wanted.names.iter().zip(&wanted.weights) {
-        for (member, score) in chosen(keys, name, |_, _, score| Ok(Some(score)))? {
+        for (member, score) in chosen(keys, name, 0, |_, _, score| Ok(Some(score)))? {
             let before = all.get(&member).copied();
             all.insert(member, wanted.sum(before, score * weight));
         }
     }
     Ok(all.into_iter().collect())
+}
+
+/// What the first has, and none of the others.
+fn difference(keys: &mut dyn Keys, first: &Bytes, others: &[Bytes]) -> Result<Vec<Scored>, Fault> {
+    let (entry, ground) = keys.open(first)?;
+    let from = members_of(entry)?.map_or(0, Collection::bytes);
+    // Else only what is left of it may fit into memory.
+    let fits = from <= kept_max(ground) as u64;
+    let (mut walked, mut asked) = (Vec::new(), Vec::new());
+    for name in others {
+        let (entry, ground) = keys.open(name)?;
+        let bytes = members_of(entry)?.map_or(0, Collection::bytes);
+        if fits && is_walked(ground, bytes, from) {
+            walked.push(name);
+        } else {
+            asked.push(name);
+        }
+    }
+    let found = chosen(keys, first, 0, |keys, member, score| {
+        for name in &asked {
+            if score_in(keys, name, member)?.is_some() {
+                return Ok(None);
+            }
+        }
+        Ok(Some(score))
+    })?;
+    let mut found = BTreeMap::from_iter(found);
+    for name in walked {
+        chosen(keys, name, 0, |_, member, _| {
+            found.remove(member);
+            Ok(None)
+        })?;
+    }
+    Ok(found.into_iter().collect())
 }
 
 /// The members that are asked for, in the order of their scores.
@@ -183,7 +221,7 @@ fn combine(keys: &mut dyn Keys, wanted: &Wanted<'_>, how: Combine) -> Result<Vec
                 lengths.push(members_of(keys.open(name)?.0)?.map_or(0, Collection::len));
             }
             let smallest = (0..lengths.len()).min_by_key(|at| lengths[*at]).unwrap_or(0);
-            chosen(keys, &wanted.names[smallest], |keys, member, _| {
+            chosen(keys, &wanted.names[smallest], wanted.limit, |keys, member, _| {
                 let mut sum = None;
                 for (name, weight) in wanted.names.iter().zip(&wanted.weights) {
                     let Some(score) = score_in(keys, name, member)? else { return Ok(None) };
@@ -192,14 +230,7 @@ fn combine(keys: &mut dyn Keys, wanted: &Wanted<'_>, how: Combine) -> Result<Vec
                 Ok(sum)
             })?
         }
-        Combine::Diff => chosen(keys, &wanted.names[0], |keys, member, score| {
-            for name in &wanted.names[1..] {
-                if score_in(keys, name, member)?.is_some() {
-                    return Ok(None);
-                }
-            }
-            Ok(Some(score))
-        })?,
+        Combine::Diff => difference(keys, &wanted.names[0], &wanted.names[1..])?,
     };
     found.sort_unstable_by(|(one, score), (other, its)| {
         order(*score).cmp(&order(*its)).then_with(|| one.cmp(other))

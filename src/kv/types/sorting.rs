@@ -2,6 +2,7 @@
 
 use super::arguments::{HASH_BYTES, count, hashed, integer, is, syntax};
 use super::scores::SCORE_BYTES;
+use super::walk::THRIFTY_LEVEL;
 use crate::database::{split, stored};
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
@@ -76,6 +77,17 @@ impl<'a> Request<'a> {
         }
         Ok(request)
     }
+
+    /// A pattern without a star is the same for all: they stay as they are.
+    fn keeps_order(&self) -> bool {
+        self.by.is_some_and(|pattern| !pattern.contains(&b'*'))
+    }
+
+    /// How many are left out in front, and how many are taken.
+    fn window(&self) -> (usize, usize) {
+        let (from, most) = self.limit.unwrap_or((0, -1));
+        (usize::try_from(from).unwrap_or(0), usize::try_from(most).unwrap_or(usize::MAX))
+    }
 }
 
 /// An element with what it is sorted by.
@@ -88,7 +100,7 @@ struct Sorted {
 fn sort(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let request = Request::parse(words)?;
     let home = split(&words[1]).0;
-    let (kind, mut elements) = elements(keys, &words[1])?;
+    let Elements { kind, mut elements, is_window } = elements(keys, &words[1], &request)?;
     let is_strict = keys.open(&words[1])?.1.level() >= STRICT_LEVEL;
     // Only the key behind the first STORE was routed, checked for rights and put into its database.
     let announced = TARGET.positions(words).next().map(|at| &words[at]);
@@ -96,24 +108,21 @@ fn sort(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         return Err(ReplyError::err("SORT takes the word STORE only once").into());
     }
     let (mut by, mut by_text) = (request.by, request.by_text);
-    // A pattern without a star is the same for all: they stay as they are.
-    let mut as_they_are = by.is_some_and(|pattern| !pattern.contains(&b'*'));
+    let mut as_they_are = request.keeps_order();
     if as_they_are && kind == Some(Kind::Set) {
         // A set has no order of its own, and what is stored or seen by a script is the same everywhere.
         (as_they_are, by_text, by) = (false, true, None);
     }
     let most_bytes = keys.open(&words[1])?.1.room();
     if as_they_are {
-        if request.down && (is_strict || kind == Some(Kind::SortedSet)) {
+        if request.down && !is_window && (is_strict || kind == Some(Kind::SortedSet)) {
             elements.reverse();
         }
     } else {
         let room = if is_strict { most_bytes } else { usize::MAX };
         elements = sorted(keys, elements, (by, by_text, request.down), home, room)?;
     }
-    let (from, most) = request.limit.unwrap_or((0, -1));
-    let from = usize::try_from(from).unwrap_or(0);
-    let most = usize::try_from(most).unwrap_or(usize::MAX);
+    let (from, most) = if is_window { (0, usize::MAX) } else { request.window() };
     let chosen = elements.into_iter().skip(from).take(most);
     let (mut found, mut bytes) = (Vec::new(), 0);
     for element in chosen {
@@ -146,11 +155,19 @@ fn sort(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     Ok(Reply::Array(replies.finish()?))
 }
 
-/// The elements of a key in their own order.
-fn elements(keys: &mut dyn Keys, key: &Bytes) -> Result<(Option<Kind>, Vec<Bytes>), Fault> {
+/// The elements of a key, in their own order.
+#[derive(Default)]
+struct Elements {
+    kind: Option<Kind>,
+    elements: Vec<Bytes>,
+    /// They are just those that are asked for, in the order that is asked for.
+    is_window: bool,
+}
+
+fn elements(keys: &mut dyn Keys, key: &Bytes, request: &Request<'_>) -> Result<Elements, Fault> {
     let (entry, ground) = keys.open(key)?;
     let held = match entry.value() {
-        None => return Ok((None, Vec::new())),
+        None => return Ok(Elements::default()),
         Some(Value::Collection(held)) => held,
         Some(Value::Text(_)) => return Err(ReplyError::wrong_type().into()),
     };
@@ -160,15 +177,27 @@ fn elements(keys: &mut dyn Keys, key: &Bytes) -> Result<(Option<Kind>, Vec<Bytes
         Kind::SortedSet => Some(SCORE_BYTES),
         Kind::Hash | Kind::Stream | Kind::Text => return Err(ReplyError::wrong_type().into()),
     };
-    if held.bytes() > ground.room() as u64 {
+    let is_window =
+        request.keeps_order() && held.kind() != Kind::Set && ground.level() >= THRIFTY_LEVEL;
+    if !is_window && held.bytes() > ground.room() as u64 {
         return Err(ReplyError::reply_too_large().into());
     }
-    let mut elements = Vec::new();
-    held.reader(ground).walk(0, false, &mut |element| {
-        elements.push(skipped.map_or_else(|| element.value(), |from| element.key_from(from)));
-        true
-    })?;
-    Ok((Some(held.kind()), elements))
+    let (from, most) = if is_window { request.window() } else { (0, usize::MAX) };
+    let back = is_window && request.down;
+    let first = if back { held.len().checked_sub(from as u64 + 1) } else { Some(from as u64) };
+    let (mut elements, mut bytes) = (Vec::new(), 0);
+    if let Some(first) = first.filter(|_| most > 0) {
+        held.reader(ground).walk(first, back, &mut |element| {
+            // As in a node, each takes two lengths at least.
+            bytes += element.key.len() + element.value.len() + 2;
+            elements.push(skipped.map_or_else(|| element.value(), |from| element.key_from(from)));
+            elements.len() < most && bytes <= ground.room()
+        })?;
+    }
+    if bytes > ground.room() {
+        return Err(ReplyError::reply_too_large().into());
+    }
+    Ok(Elements { kind: Some(held.kind()), elements, is_window })
 }
 
 fn sorted(

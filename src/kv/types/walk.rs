@@ -8,6 +8,9 @@ use bytes::Bytes;
 
 /// The first feature level at which what one command goes through, or makes, is limited.
 const BOUNDED_LEVEL: u32 = 5;
+/// The first at which SDIFF, ZDIFF, ZINTERCARD and SORT read no more than they need. Their replies are the same
+/// before it, but scripts count the nodes that are read.
+pub(super) const THRIFTY_LEVEL: u32 = 10;
 
 /// See the module's first lines.
 pub(super) struct Walk<'a> {
@@ -51,4 +54,10 @@ pub(super) fn check_walk(ground: &dyn Ground, bytes: u64) -> Result<(), Fault> {
         return Err(ReplyError::reply_too_large().into());
     }
     Ok(())
+}
+
+/// Whether a set that is taken from another is gone through, by the bytes of both. Else it is asked for each member
+/// of the other. Either way it costs no more than it holds, however many such sets there are.
+pub(super) fn is_walked(ground: &dyn Ground, bytes: u64, from: u64) -> bool {
+    ground.level() >= THRIFTY_LEVEL && bytes <= from
 }

@@ -2,7 +2,7 @@
 
 use super::{Replica, b, bulk, error, parsed, words};
 use crate::kv::functions::{FunctionCommand, Policy};
-use crate::kv::{Command, Reply};
+use crate::kv::{Command, Reply, ScriptCommand};
 use crate::rdb;
 
 #[test]
@@ -51,4 +51,68 @@ fn the_libraries_of_a_dump_share_their_steps() {
     let restore = Command::from(FunctionCommand::Restore(dump, Policy::Append));
     assert!(error(&replica.run_at(8, &restore)).contains("too long together"));
     assert_eq!(replica.run_at(7, &restore), Reply::Ok);
+}
+
+#[test]
+fn scripts_have_any_number_of_statements() {
+    let calls = "redis.call('incr', 'count')\n".repeat(1_000);
+    let library = format!("#!lua name=l\nredis.register_function('f', function() {calls} end)");
+    for command in [
+        parsed(&["EVAL", &calls, "0"]),
+        parsed(&["EVAL_RO", &format!("if false then {calls} end"), "0"]),
+        parsed(&["EVAL", "assert(loadstring(ARGV[1]))()", "0", &calls]),
+        Command::Script(ScriptCommand::Load(b(&calls))),
+        FunctionCommand::Load(b(&library), Policy::Append).into(),
+    ] {
+        let [before, now] = [9, 10].map(|level| Replica::new().run_at(level, &command));
+        assert!(error(&before).contains("too many parts"), "{before:?}");
+        assert!(!matches!(now, Reply::Error(_)), "{now:?}");
+    }
+}
+
+#[test]
+fn a_difference_costs_what_its_sets_hold() {
+    for (add, store) in [("SADD", "'sdiffstore', 'to'"), ("ZADD", "'zdiffstore', 'to', #KEYS")] {
+        let mut replica = Replica::new();
+        let mut fill = |key: &str, members: &mut dyn Iterator<Item = usize>| {
+            let score = if add == "ZADD" { "1 " } else { "" };
+            let members = Vec::from_iter(members.map(|at| format!("{score}member:{at}")));
+            replica.run(words(&format!("{add} {key} {}", members.join(" "))));
+        };
+        fill("first", &mut (0..12_000));
+        fill("larger", &mut (11_000..25_000));
+        let small = Vec::from_iter((0..60).map(|at| format!("small:{at}")));
+        for (at, key) in small.iter().enumerate() {
+            fill(key, &mut (at * 10..at * 10 + 300).chain([99_999]));
+        }
+        let text = format!("return redis.call({store}, unpack(KEYS))");
+        let mut script = vec!["EVAL", &text, "63", "first", "missing", "larger"];
+        script.extend(small.iter().map(String::as_str));
+        assert!(error(&replica.run_at(9, &parsed(&script))).contains("ran for too long"));
+        let before = replica.read(&words("DUMP to"));
+        assert_eq!(replica.run_at(10, &parsed(&script)), Reply::Integer(11_000 - 890));
+        assert!(replica.read(&words("DUMP to")) == before, "{add}");
+    }
+}
+
+#[test]
+fn what_has_a_limit_reads_no_further() {
+    let mut replica = Replica::new();
+    let members = Vec::from_iter((0..5_000).map(|at| format!("{at} member:{at}"))).join(" ");
+    for line in [format!("ZADD sorted {members}"), format!("RPUSH list {members}")] {
+        replica.run(words(&line));
+    }
+    let windows = ["0 3", "4997 9", "9998 -1", "10000 1", "-2 2", "7 0"];
+    let orders = ["sorted ASC", "sorted DESC", "list ASC", "list DESC"];
+    let sorts = orders.map(|key| windows.map(|it| format!("SORT {key} BY nosort LIMIT {it}")));
+    for line in
+        sorts.iter().flatten().map(String::as_str).chain(["ZINTERCARD 2 sorted sorted LIMIT 3"])
+    {
+        let [(before, many), (now, few)] = [9, 10].map(|level| {
+            let gets = replica.rows.gets.get();
+            (replica.run_at(level, &words(line)), replica.rows.gets.get() - gets)
+        });
+        assert_eq!(before, now, "{line}");
+        assert!(many > 80 && few < 20, "{line}: {many} and {few} rows");
+    }
 }
