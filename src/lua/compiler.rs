@@ -19,6 +19,8 @@ struct Compiler<'a> {
     function: Function,
     /// Where each variable is.
     registers: Vec<Register>,
+    /// For each register, how often it stands there.
+    variables: Vec<usize>,
     free: usize,
     /// Jumps out of each loop around.
     breaks: Vec<Vec<usize>>,
@@ -28,10 +30,13 @@ struct Compiler<'a> {
 }
 
 pub(super) fn compile(body: &FunctionBody) -> Result<Arc<Function>, (u32, String)> {
+    let mut variables = vec![0; 1 << Register::BITS];
+    variables[0] = body.locals.len();
     let mut compiler = Compiler {
         body,
         function: Function { takes_more: body.takes_more, ..Function::default() },
         registers: vec![0; body.locals.len()],
+        variables,
         free: 0,
         breaks: Vec::new(),
         texts: BTreeMap::new(),
@@ -137,6 +142,8 @@ impl Compiler<'_> {
 
     /// A register becomes a variable.
     fn settle(&mut self, local: Local, register: Register) {
+        self.variables[usize::from(self.registers[local])] -= 1;
+        self.variables[usize::from(register)] += 1;
         self.registers[local] = register;
         if self.body.locals[local].is_shared {
             self.emit(Op::Share(register));
@@ -463,7 +470,7 @@ impl Compiler<'_> {
     /// The left side of an operator whose result goes to this register: a long chain of them takes no other.
     fn left(&mut self, value: &Expression, to: Register) -> Answer<Register> {
         // That of a variable may still be read by the right side.
-        let is_variable = self.registers.contains(&to);
+        let is_variable = self.variables[usize::from(to)] > 0;
         if let Expression::Arithmetic(..) | Expression::Compare(..) = value
             && !is_variable
         {
