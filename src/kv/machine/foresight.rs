@@ -10,6 +10,7 @@ use crate::kv::hash::key_hash;
 use crate::rows::Rows;
 use crate::shard::bucket_of;
 use bytes::Bytes;
+use smallvec::SmallVec;
 
 /// So many commands are looked at together.
 pub const FORESEEN_COMMANDS: usize = 64;
@@ -36,7 +37,7 @@ impl Machine {
     }
 
     fn foresee_keys<'a>(&self, rows: &impl Rows, mut commands: impl Iterator<Item = &'a Command>) {
-        let mut keys: Vec<&Bytes> = Vec::with_capacity(FORESEEN_COMMANDS);
+        let mut keys = SmallVec::<[&Bytes; FORESEEN_COMMANDS]>::new();
         let mut fills = |key: &'a Bytes| {
             if key.len() <= KEY_BYTES_MAX && keys.last() != Some(&key) {
                 keys.push(key);

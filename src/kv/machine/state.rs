@@ -379,8 +379,7 @@ impl Machine {
     }
 
     /// Answers the commands of one unit, none of which is a write; see [`Machine::read`]. If the replies
-    /// together would be too large, some of them are errors. A lone command is not foreseen here:
-    /// who has several such units does that for all of them.
+    /// together would be too large, some of them are errors.
     #[must_use]
     pub fn read_all<'a>(
         &self,
@@ -399,9 +398,7 @@ impl Machine {
         let mut left = commands.into_iter();
         let mut replies = Vec::with_capacity(left.len());
         while left.len() > 0 {
-            if left.len() > 1 {
-                self.foresee(rows, left.clone().take(FORESEEN_COMMANDS));
-            }
+            self.foresee(rows, left.clone().take(FORESEEN_COMMANDS));
             replies.extend(left.by_ref().take(FORESEEN_COMMANDS).map(&mut read));
         }
         replies
