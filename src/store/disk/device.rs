@@ -9,6 +9,11 @@ use std::fmt::Debug;
 use std::io::{self, IoSlice};
 use std::path::Path;
 
+/// Whether the disk had no room, or none for this user.
+pub(in crate::store) fn is_full(error: &io::Error) -> bool {
+    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+}
+
 /// A place for files.
 pub trait Disk: Clone + Send + 'static {
     /// Its open files.

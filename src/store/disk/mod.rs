@@ -10,6 +10,7 @@ mod sim;
 mod conformance;
 
 pub use crash::{Crash, SECTOR};
+pub(super) use device::is_full;
 pub use device::{Disk, File};
 pub use real::{RealDisk, RealFile};
 pub use sim::{SimDisk, SimFile};

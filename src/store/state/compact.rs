@@ -13,12 +13,13 @@
 //!
 //! Nothing is begun that does not fit on the disk, and what fails is cleared away.
 
-use super::filter::KEPT_FREE_BYTES;
 use super::reclaim;
+use super::space::KEPT_BYTES;
 use super::tables::{Share, Tables};
 use super::trickle;
 use crate::limits;
 use crate::store::background::come_last;
+use crate::store::disk::is_full;
 use crate::store::heap::{self, LONG_REST};
 use ::fjall::compaction::Leveled;
 use lsm_tree::TableId;
@@ -259,7 +260,7 @@ impl Worker<'_> {
     }
 
     fn step(&mut self) -> lsm_tree::Result<Next> {
-        let room = self.tables.free_bytes().saturating_sub(KEPT_FREE_BYTES);
+        let room = self.tables.free_bytes().saturating_sub(KEPT_BYTES);
         let has_room = self.tables.step_bytes() <= room;
         if has_room && self.tables.compact()? {
             self.say_full(false);
@@ -275,7 +276,7 @@ impl Worker<'_> {
             if is_flushing && round.begun.elapsed() < FLUSH_WAIT_MAX {
                 return Ok(Next::Pause(FLUSH_POLL));
             }
-            let (room, in_need) = (room, room < SHORT_BYTES);
+            let in_need = room < SHORT_BYTES;
             if !round.step(&self.tables, self.whole_bytes_max, room, in_need)? {
                 let (before, after) = (round.bytes, self.tables.bytes());
                 tracing::info!(before, after, "state store: space was given back");
@@ -370,8 +371,4 @@ impl Round {
         }
         Ok(true)
     }
-}
-
-fn is_full(error: &io::Error) -> bool {
-    matches!(error.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }

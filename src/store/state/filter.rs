@@ -12,23 +12,19 @@
 
 use super::pace::{Pace, worked};
 use super::shadow::Shadow;
+use super::space::{Begun, Space};
 use super::store::Forgotten;
-use crate::limits;
 use crate::rows;
-use crate::store::home::free_bytes;
 use lsm_tree::compaction::filter::{CompactionFilter, Context, Factory, ItemAccessor, Verdict};
 use std::cell::RefCell;
 use std::io;
 use std::panic::AssertUnwindSafe;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-/// What compaction leaves free: the log and the flushing of memtables need it.
-pub(super) const KEPT_FREE_BYTES: u64 = limits::DISK_RESERVE_BYTES / 4;
-/// Between two looks at how much is left.
-const BYTES_PER_LOOK: usize = 4 * 1024 * 1024;
+/// Written between two looks at how much room is left.
+const BYTES_PER_LOOK: usize = 1024 * 1024;
 /// Between two rests: less than a millisecond of work.
 const BYTES_PER_REST: usize = 64 * 1024;
 
@@ -49,23 +45,11 @@ pub(super) fn with_shadow<T>(shadow: Shadow, compact: impl FnOnce() -> T) -> T {
 /// Slows a compaction that is under way, or ends it.
 #[derive(Clone, Default)]
 pub(super) struct Brake {
-    /// A folder on the disk that it writes to.
-    pub dir: PathBuf,
+    /// Of the disk that it writes to.
+    pub space: Space,
     /// The store is being closed.
     pub stop: Arc<AtomicBool>,
     pub pace: Pace,
-}
-
-impl Brake {
-    fn check(&self) -> lsm_tree::Result<()> {
-        if self.stop.load(Ordering::Relaxed) {
-            return Err(io::Error::from(io::ErrorKind::Interrupted).into());
-        }
-        if free_bytes(&self.dir) < KEPT_FREE_BYTES {
-            return Err(io::Error::from(io::ErrorKind::StorageFull).into());
-        }
-        Ok(())
-    }
 }
 
 /// Makes a [`RowFilter`] for each compaction.
@@ -101,8 +85,10 @@ struct RowFilter {
     forgotten: Forgotten,
     shadow: Option<Shadow>,
     brake: Brake,
-    /// Bytes so far.
+    begun: Begun,
+    /// Bytes so far, and those of them that are not dead.
     passed: usize,
+    written: usize,
     /// Processor time at the last rest.
     worked: Duration,
     /// The home of the last row, and what was said of it.
@@ -112,7 +98,37 @@ struct RowFilter {
 
 impl RowFilter {
     fn new(forgotten: Forgotten, shadow: Option<Shadow>, brake: Brake) -> Self {
-        Self { forgotten, shadow, brake, passed: 0, worked: worked(), home: None, drop: false }
+        Self {
+            forgotten,
+            shadow,
+            begun: brake.space.begin(),
+            brake,
+            passed: 0,
+            written: 0,
+            worked: worked(),
+            home: None,
+            drop: false,
+        }
+    }
+
+    /// Counts a row, and rests or ends the compaction if it is time for that.
+    fn pass(&mut self, bytes: usize, is_dead: bool) -> io::Result<()> {
+        let crosses = |sum: &mut usize, step: usize| {
+            *sum += bytes;
+            (*sum - bytes) / step != *sum / step
+        };
+        if crosses(&mut self.passed, BYTES_PER_REST) {
+            if self.brake.stop.load(Ordering::Relaxed) {
+                return Err(io::ErrorKind::Interrupted.into());
+            }
+            self.brake.pace.rest(&mut self.worked);
+        }
+        // Dead rows go however full the disk is.
+        let looks = !is_dead && crosses(&mut self.written, BYTES_PER_LOOK);
+        if looks && self.brake.space.room(self.begun) < bytes as u64 {
+            return Err(io::ErrorKind::StorageFull.into());
+        }
+        Ok(())
     }
 
     fn is_forgotten(&mut self, key: &[u8]) -> bool {
@@ -130,20 +146,12 @@ impl RowFilter {
 
 impl CompactionFilter for RowFilter {
     fn filter_item(&mut self, item: ItemAccessor<'_>, _: &Context) -> lsm_tree::Result<Verdict> {
-        let before = self.passed;
-        self.passed += item.key().len() + item.value()?.len();
-        let is_time = |bytes| before / bytes != self.passed / bytes;
-        if is_time(BYTES_PER_LOOK) {
-            self.brake.check()?;
-        }
-        if is_time(BYTES_PER_REST) {
-            self.brake.pace.rest(&mut self.worked);
-        }
         let is_dead = self.is_forgotten(item.key())
             || match &mut self.shadow {
                 Some(shadow) => shadow.covers(item.key())?,
                 None => false,
             };
+        self.pass(item.key().len() + item.value()?.len(), is_dead)?;
         Ok(if is_dead { Verdict::Destroy } else { Verdict::Keep })
     }
 }
@@ -173,5 +181,19 @@ mod tests {
         }
         assert_eq!(asked.load(Ordering::Relaxed), 2);
         assert!(!filter.is_forgotten(b"what is this"));
+    }
+
+    #[test]
+    fn it_gives_way_to_a_write_but_goes_on_among_dead_rows() {
+        let dir = tempfile::tempdir().expect("a folder");
+        let space = Space::under(dir.path());
+        let brake = Brake { space: space.clone(), ..Brake::default() };
+        let mut filter = RowFilter::new(Arc::new(|_| false), None, brake);
+        filter.pass(BYTES_PER_LOOK, false).expect("there is room");
+        // More than any disk has.
+        space.promise(1 << 60);
+        filter.pass(BYTES_PER_LOOK, true).expect("it takes none");
+        let ended = filter.pass(BYTES_PER_LOOK, false).expect_err("the room is promised");
+        assert_eq!(ended.kind(), io::ErrorKind::StorageFull);
     }
 }

@@ -26,11 +26,11 @@ use super::pace::Pacer;
 use super::packed::{pack, unpack};
 use super::shredder::Shredder;
 use super::slowness::Slowness;
+use super::space::Space;
 use super::store::{OpenError, StateError, StateStats, StateStore, StateView};
 use super::tables::{self, Tables};
 use super::unflushed::Unflushed;
 use crate::limits;
-use crate::store::home::free_bytes;
 use ::fjall::{AbstractTree, Database, Keyspace, OwnedWriteBatch, PersistMode};
 use bytes::Bytes;
 use lsm_tree::{InternalValue, SeqNo, ValueType};
@@ -49,9 +49,6 @@ const MEMTABLES_MAX: u64 = 4;
 const MEMTABLE_PARTS_OF_TABLE: u64 = 6;
 /// Between two looks at whether there is room again.
 const ROOM_POLL: Duration = Duration::from_millis(5);
-/// Free bytes below which nothing is written: fjall takes no more writes for good after one that found
-/// the disk full.
-const FREE_BYTES_MIN: u64 = 8 * 1024 * 1024;
 /// What is in memory will need room on the disk, and room to be merged. So below so many free bytes
 /// it goes there early …
 const SHORT_BYTES: u64 = 4 * limits::DISK_LOW_BYTES;
@@ -84,6 +81,7 @@ pub struct FjallStore {
     is_reclaim_due: AtomicBool,
     journal_cut: Option<JournalCut>,
     dir: PathBuf,
+    space: Space,
     /// The disk has no room to write, and that was said.
     is_full: AtomicBool,
     is_closing: AtomicBool,
@@ -103,7 +101,7 @@ impl FjallStore {
                 "state store: the journal ended in something that is no whole batch"
             );
         }
-        let brake = Brake { dir: dir.to_path_buf(), ..Brake::default() };
+        let brake = Brake { space: Space::under(dir), ..Brake::default() };
         let (database, rows) = open_behind(dir, options, &brake)?;
         let replayed = rows.tree.active_memtable();
         let unflushed = Unflushed::new(options.memtable_bytes.min(limits::MEMTABLE_BYTES));
@@ -134,6 +132,7 @@ impl FjallStore {
             is_reclaim_due: AtomicBool::new(false),
             journal_cut,
             dir: dir.to_path_buf(),
+            space: brake.space,
             is_full: AtomicBool::new(false),
             is_closing: AtomicBool::new(false),
         })
@@ -167,6 +166,7 @@ impl FjallStore {
             let compacting = self.rows.tree.l0_run_count() >= self.level0_runs_max
                 && !self.is_closing.load(Ordering::Acquire);
             if !flushing && !compacting {
+                self.space.promise(bytes as u64 + self.flushing_bytes());
                 return Ok(());
             }
             self.compactor.wake();
@@ -174,11 +174,12 @@ impl FjallStore {
         }
     }
 
-    /// Whether the disk has room for another batch, and for the table that it will be in.
+    /// Whether the disk has room for another batch beside what is being flushed, and memory is not
+    /// overgrown with rows for which it has none.
     fn has_disk_room(&self, bytes: usize) -> Result<bool, StateError> {
         let overgrown = self.memtable_bytes.load(Ordering::Relaxed) >= 2 * self.memtable_bytes_max;
-        let needed = FREE_BYTES_MIN.max(bytes as u64);
-        let is_full = free_bytes(&self.dir) < needed || overgrown && !self.can_flush();
+        let is_full = !self.space.fits(bytes as u64 + self.flushing_bytes())
+            || overgrown && !self.can_flush();
         self.say_full(is_full);
         if is_full && self.is_closing.load(Ordering::Acquire) {
             // The log has it.
@@ -189,8 +190,17 @@ impl FjallStore {
 
     /// Whether there is room for a table with all that is in memory.
     fn can_flush(&self) -> bool {
-        let bytes = self.database.write_buffer_size();
-        free_bytes(&self.dir) >= bytes + bytes / 8 + FREE_BYTES_MIN / 2
+        self.space.fits(self.table_bytes())
+    }
+
+    /// What such a table takes at most.
+    fn table_bytes(&self) -> u64 {
+        self.database.write_buffer_size() / 8 * 9
+    }
+
+    /// What flushes that have begun take at most.
+    fn flushing_bytes(&self) -> u64 {
+        if self.rows.sealed_memtable_count() > 0 { self.table_bytes() } else { 0 }
     }
 
     fn say_full(&self, is_full: bool) {
@@ -244,7 +254,7 @@ impl FjallStore {
         // one row of this table has to outlast compaction, as that of an applied index does.
         batches.iter().any(|batch| !batch.applied().is_empty())
             && bytes as u64 >= self.memtable_bytes_max / MEMTABLE_PARTS_OF_TABLE
-            && free_bytes(&self.dir) >= SHORT_BYTES
+            && self.space.free() >= SHORT_BYTES
             && !self.compactor.keeps_out(self.database.write_buffer_size() > 0)
     }
 
@@ -290,6 +300,7 @@ impl FjallStore {
         if self.rows.sealed_memtable_count() >= SEALED_MEMTABLES_MAX || !self.can_flush() {
             return Ok(false);
         }
+        self.space.promise(self.table_bytes());
         self.memtable_bytes.store(0, Ordering::Relaxed);
         // After the flush fjall deletes those that it needs no more.
         journal::files(&self.dir).iter().flatten().for_each(|path| self.shredder.keep(path));
@@ -363,7 +374,8 @@ impl StateStore for FjallStore {
             self.compactor.wake();
         }
         self.editions.let_go();
-        let is_short = free_bytes(&self.dir) < SHORT_BYTES;
+        self.space.promise(self.flushing_bytes());
+        let is_short = self.space.free() < SHORT_BYTES;
         let is_awaited = is_short
             || self.rows.sealed_memtable_count() >= SEALED_MEMTABLES_MAX
             || self.is_closing.load(Ordering::Acquire);

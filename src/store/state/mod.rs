@@ -48,6 +48,7 @@ mod room;
 mod shadow;
 mod shredder;
 mod slowness;
+mod space;
 mod store;
 mod tables;
 mod thread;

@@ -3,6 +3,9 @@
 //! A file is filled with zeros once, so that later writes into it need no new blocks and a sync of them
 //! no change of the file's own data; that makes syncs up to twice as fast. The filling is done ahead of
 //! time by a thread, unless the log is told to do everything in order.
+//!
+//! So it is here that the log finds the disk full, unless the file system copies on write. Nothing is
+//! uncertain after that: it may wait for room.
 
 use super::format::BLOCK;
 use super::segment::Spare;
@@ -10,7 +13,7 @@ use super::write::LogOptions;
 use crate::controls::{Control, active};
 use crate::limits;
 use crate::store::background::come_last;
-use crate::store::disk::{Disk, File};
+use crate::store::disk::{Disk, File, is_full};
 use crate::store::home::free_bytes;
 use std::io::{self, IoSlice};
 use std::path::{Path, PathBuf};
@@ -24,7 +27,9 @@ const FILL_BYTES: usize = 1024 * 1024;
 /// Between two such pieces the disk is left alone for as long as one took, at most so long.
 const FILL_PAUSE_MAX: Duration = Duration::from_millis(100);
 /// A segment that must be made while somebody waits is so many times smaller.
-const HURRY: u64 = 8;
+const HURRY: u64 = limits::SEGMENT_BYTES / limits::SEGMENT_HURRY_BYTES;
+/// Between two looks at whether the disk has room again.
+const ROOM_POLL: Duration = Duration::from_millis(100);
 
 /// The name of a log file, by its number.
 fn name(number: u64) -> String {
@@ -45,6 +50,8 @@ pub(super) struct Pool<D: Disk> {
     spares: Vec<Spare<D::File>>,
     next_file: u64,
     preparing: Option<Preparing<D::File>>,
+    /// As long as this is set, a full disk is waited for and is no error.
+    pub(super) waits_for_room: Arc<AtomicBool>,
 }
 
 #[derive(Debug)]
@@ -63,8 +70,8 @@ struct Order {
 
 impl<D: Disk> Pool<D> {
     pub(super) fn new(disk: D, dir: &Path, options: LogOptions, next_file: u64) -> Self {
-        let dir = dir.to_owned();
-        Self { disk, dir, options, spares: Vec::new(), next_file, preparing: None }
+        let (dir, waits_for_room) = (dir.to_owned(), Arc::default());
+        Self { disk, dir, options, spares: Vec::new(), next_file, preparing: None, waits_for_room }
     }
 
     /// Gives a file of the log another name, by which it is none of ours.
@@ -115,9 +122,36 @@ impl<D: Disk> Pool<D> {
             true => self.segment_bytes() / HURRY,
             false => self.segment_bytes(),
         };
-        let path = self.next_path();
+        self.make(bytes.max(bytes_min))
+    }
+
+    /// Makes a file now, or as soon as there is room for it.
+    fn make(&mut self, bytes: u64) -> io::Result<Spare<D::File>> {
         let order = Order { hurry: AtomicBool::new(true), ..Order::default() };
-        prepare(&self.disk, &self.dir, path, bytes.max(bytes_min), &order)
+        let mut has_waited = false;
+        loop {
+            let waits = self.waits_for_room.load(Ordering::Relaxed);
+            // A try in vain would take the last bytes from all others for a moment.
+            if !waits || self.disk.free_bytes(&self.dir)? >= bytes {
+                let path = self.next_path();
+                match prepare(&self.disk, &self.dir, path, bytes, &order) {
+                    Err(error) if waits && is_full(&error) => {}
+                    Ok(spare) if has_waited => {
+                        tracing::info!("the disk has room: the log goes on");
+                        return Ok(spare);
+                    }
+                    made => return made,
+                }
+            }
+            if !std::mem::replace(&mut has_waited, true) {
+                tracing::error!(
+                    dir = %self.dir.display(),
+                    "the disk is full: the log waits, and the groups here go on without this node; \
+                     free some space, or restart the node, which gives up its reserve"
+                );
+            }
+            thread::sleep(ROOM_POLL);
+        }
     }
 
     /// Sees to it that the next [`Pool::take`] need not wait.

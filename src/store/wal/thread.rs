@@ -12,6 +12,7 @@ use crate::store::disk::Disk;
 use std::collections::VecDeque;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
@@ -123,6 +124,7 @@ impl<D: Disk> LogHandle<D> {
 pub struct LogThread<D: Disk> {
     handle: LogHandle<D>,
     thread: JoinHandle<()>,
+    waits_for_room: Arc<AtomicBool>,
 }
 
 impl<D: Disk> std::fmt::Debug for LogThread<D> {
@@ -132,7 +134,7 @@ impl<D: Disk> std::fmt::Debug for LogThread<D> {
 }
 
 impl<D: Disk> LogThread<D> {
-    /// Starts the thread.
+    /// Starts the thread. From now on the log waits where the disk has no room for a segment.
     ///
     /// # Errors
     /// The system gives no thread.
@@ -140,9 +142,11 @@ impl<D: Disk> LogThread<D> {
         let inbox = Mutex::new(Inbox { items: Vec::new(), closed: false });
         let queue = Arc::new(Queue { inbox, arrived: Condvar::new() });
         let handle = LogHandle { queue: Arc::clone(&queue), reader: log.reader() };
+        let waits_for_room = Arc::clone(&log.pool.waits_for_room);
+        waits_for_room.store(true, Ordering::Relaxed);
         let thread =
             thread::Builder::new().name("log".into()).spawn(move || live(log, events, &queue))?;
-        Ok(Self { handle, thread })
+        Ok(Self { handle, thread, waits_for_room })
     }
 
     /// Where to hand in writes.
@@ -151,8 +155,10 @@ impl<D: Disk> LogThread<D> {
         self.handle.clone()
     }
 
-    /// Takes nothing more, does what was handed in, marks the log's end, and waits for all that.
+    /// Takes nothing more, does what was handed in, marks the log's end, and waits for all that,
+    /// but not for room on the disk.
     pub fn stop(self) {
+        self.waits_for_room.store(false, Ordering::Relaxed);
         self.handle.queue.close();
         // A panic in it was reported as fatal already.
         let _ = self.thread.join();

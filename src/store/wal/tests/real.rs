@@ -2,7 +2,7 @@
 
 use super::model::{DIR, Model, SMALL, Work, append, entry, identity, open, write};
 use crate::ids::{GroupId, Index, ReadyNumber};
-use crate::store::disk::{Disk, File, RealDisk, RealFile, SimDisk};
+use crate::store::disk::{Crash, Disk, File, RealDisk, RealFile, SimDisk};
 use crate::store::wal::{
     BatchStats, Closed, Done, Log, LogError, LogEvents, LogOptions, LogThread, LogWrite,
 };
@@ -203,6 +203,32 @@ fn the_thread_reports_a_failure_once_and_closes() {
         assert_eq!(handle.submit(write(1)), Err(Closed));
         thread.stop();
     }
+}
+
+#[test]
+fn the_thread_waits_for_room_on_a_full_disk_until_it_is_stopped() {
+    let disk = SimDisk::new();
+    let (thread, events) = spawn(&disk);
+    let handle = thread.handle();
+    let needs_a_segment = |index| append(1, vec![entry(index, 1, SMALL.segment_bytes as usize)]);
+    disk.set_free(Some(0));
+    handle.submit(needs_a_segment(1)).expect("open");
+    let heard = events.recv_timeout(Duration::from_millis(300));
+    assert!(heard.is_err(), "it is neither done nor has it failed: {heard:?}");
+    disk.set_free(None);
+    let heard: Vec<Event> = events.iter().take(2).collect();
+    assert!(matches!(heard[..], [Event::Done(_), Event::Wrote(_)]), "{heard:?}");
+
+    let its = disk.clone();
+    handle.call(Box::new(move |_| its.set_free(Some(0)))).expect("open");
+    handle.submit(needs_a_segment(2)).expect("open");
+    let heard = events.recv_timeout(Duration::from_millis(300));
+    assert!(heard.is_err(), "{heard:?}");
+    thread.stop();
+    let heard: Vec<Event> = events.iter().collect();
+    assert!(matches!(heard[..], [Event::Fatal(LogError::Io { .. })]), "{heard:?}");
+    disk.set_free(None);
+    assert_eq!(open(&disk.crash(Crash::Drop)).1.groups[&GroupId(1)].last, Index(1));
 }
 
 #[test]
