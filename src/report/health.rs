@@ -3,7 +3,8 @@
 //!
 //! A replica is *sound* if the group could do without another one because of it: it votes, follows
 //! the leader that speaks for the group, and has nearly everything. As long as a majority of the
-//! voters is sound without a node, that node may stop.
+//! voters is sound without a node, that node may stop. The leader and the replica must both say so:
+//! what the leader remembers may be of a disk that the node no longer has.
 
 use super::said::Said;
 use crate::ids::{GroupId, NodeId};
@@ -217,8 +218,9 @@ impl<'a> Health<'a> {
         if leader == node {
             return None;
         }
+        let waits = || Some("waits for its group to let it in".into());
         let Some(progress) = leading.progress.iter().find(|one| one.node == node) else {
-            return Some("waits for its group to let it in".into());
+            return waits();
         };
         let is_linked = self.nodes.get(&leader).is_none_or(|one| one.connected.contains(&node));
         let lacks = leading.last.0.saturating_sub(progress.matched.0);
@@ -232,8 +234,12 @@ impl<'a> Health<'a> {
             Some(format!("lacks {lacks} entries"))
         } else if !is_linked && progress.relayed_by.is_none() {
             Some(format!("is cut off from the leader, node {}", leader.0))
-        } else if !leading.voters.contains(&node) {
+        } else if own.role == "joining" {
+            waits()
+        } else if !leading.voters.contains(&node) || own.role == "learner" {
             Some("learns, and has no vote yet".into())
+        } else if own.role != "follower" || (own.term, own.leader) != (leading.term, Some(leader)) {
+            Some(format!("does not follow the leader, node {}, yet", leader.0))
         } else {
             None
         }
@@ -432,6 +438,26 @@ mod tests {
             GroupStatus { group: GroupId(1), role: "failed".into(), ..GroupStatus::default() };
         assert!(problems(&failed)[0].starts_with("group 1, node 2: its replica has failed"));
         assert_eq!(can_stop(&failed), [false, true, false]);
+    }
+
+    #[test]
+    fn what_a_leader_remembers_does_not_make_a_replica_sound() {
+        let wiped = GroupStatus { voters: Vec::new(), ..replica(1, "joining") };
+        let restarted = GroupStatus { leader: None, ..replica(1, "follower") };
+        let outdated = GroupStatus { term: Term(1), ..replica(1, "follower") };
+        let estranged = "does not follow the leader, node 1, yet";
+        for (own, why) in [
+            (wiped, "waits for its group to let it in"),
+            (replica(1, "learner"), "learns, and has no vote yet"),
+            (replica(1, "observer"), estranged),
+            (restarted, estranged),
+            (outdated, estranged),
+        ] {
+            let mut said = whole();
+            status(&mut said, 2).groups[1] = own;
+            assert_eq!(problems(&said), [format!("group 1, node 2: its replica {why}")]);
+            assert_eq!(can_stop(&said), [false, true, false]);
+        }
     }
 
     #[test]

@@ -17,7 +17,7 @@ pub struct Wished {
     pub wait: bool,
 }
 
-/// Whether it is as wished: by the leader's word, and a replica that is to go is gone.
+/// Whether it is as wished: by the leader's word, unless the node's own is against it.
 pub fn is_so(said: &[Said], wished: Wished) -> bool {
     let of_group = |status: &[GroupStatus]| -> Option<GroupStatus> {
         status.iter().find(|one| one.group == wished.group).cloned()
@@ -29,9 +29,11 @@ pub fn is_so(said: &[Said], wished: Wished) -> bool {
     let Some((_, leader)) = leading.max_by_key(|(_, one)| one.term) else { return false };
     let votes = leader.voters.contains(&wished.node);
     let belongs = votes || leader.learners.contains(&wished.node);
+    let own = replicas.iter().find(|(node, _)| *node == wished.node);
     match wished.wanted {
-        true => votes,
-        false => !belongs && !replicas.iter().any(|(node, _)| *node == wished.node),
+        // The vote may be that of a disk which the node has lost.
+        true => votes && own.is_none_or(|(_, one)| one.role != "joining"),
+        false => !belongs && own.is_none(),
     }
 }
 
@@ -60,6 +62,8 @@ mod tests {
         assert!(!is_so(&learner, wished(true)) && !is_so(&learner, wished(false)));
         let voter = [said(1, "leader", &[1, 2, 3], &[])];
         assert!(is_so(&voter, wished(true)) && !is_so(&voter, wished(false)));
+        let wiped = [said(1, "leader", &[1, 2, 3], &[]), said(3, "joining", &[], &[])];
+        assert!(!is_so(&wiped, wished(true)));
         let removed = [said(1, "leader", &[1, 2], &[]), said(3, "joining", &[1, 2], &[])];
         assert!(!is_so(&removed, wished(false)));
         assert!(is_so(&removed[..1], wished(false)));

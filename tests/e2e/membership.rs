@@ -153,6 +153,26 @@ fn a_wiped_disk_counts_for_nothing_and_then_is_a_voter_again() {
     write(&cluster, 2, 600..650);
 }
 
+/// Whoever replaces disks one by one goes on when `eraftctl` says so, and a leader remembers for a
+/// moment how far the old disk was.
+#[test]
+fn no_other_node_may_stop_until_a_wiped_one_votes_again() {
+    let mut cluster = Cluster::start();
+    cluster.wait_until_whole(LIMIT);
+    cluster.kill(3);
+    fs::remove_dir_all(cluster.folder.join("node-3").join("data")).expect("it can be removed");
+    cluster.revive(3);
+    let questions = [&["status", "--check"][..], &["node", "can-stop", "1"]];
+    let begun = Instant::now();
+    while !questions.iter().any(|question| cluster.ctl(question).status.success()) {
+        assert!(begun.elapsed() < LIMIT, "it is never well\n{}", cluster.node_logs());
+    }
+    let status = cluster.status();
+    // It is a candidate for a moment when it gets its leads back.
+    let votes = |role| matches!(role, Some("follower" | "pre-candidate" | "candidate" | "leader"));
+    assert!(status.groups.iter().all(|group| votes(group.role_on(3))), "too early: {status:?}");
+}
+
 /// Waits until the node votes in all groups.
 pub(crate) fn votes_again(cluster: &Nodes, node: u16) -> Status {
     cluster.wait_for_status("it votes in all groups", LIMIT, |status| {
