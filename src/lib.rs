@@ -12,6 +12,7 @@ pub mod codec;
 pub mod controls;
 pub mod dashboard;
 pub mod database;
+pub mod effort;
 pub mod ids;
 pub mod kv;
 pub mod limits;

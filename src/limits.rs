@@ -44,6 +44,8 @@ pub const LOG_KEPT_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// One WAL segment, bytes.
 pub const SEGMENT_BYTES: u64 = 64 * 1024 * 1024;
+/// Size of one that must be made while somebody waits, bytes.
+pub const SEGMENT_HURRY_BYTES: u64 = SEGMENT_BYTES / 8;
 /// Recycled segments kept in reserve.
 pub const SEGMENTS_SPARE_MAX: usize = 4;
 /// One WAL batch (one write, one sync), bytes, unless a single record is larger.

@@ -1,15 +1,16 @@
 //! Replies of any size on their way out: each is read by a thread of its own from one view of the state, and
 //! leaves in pieces that its asker fetches one after the other.
 //!
-//! What must always hold: of no reply more than [`AHEAD_BYTES`] and a piece are in memory, however slow its client is;
-//! and a reader for whose pieces nobody asks any more ends, since its view keeps old rows alive.
+//! What must always hold: however slow a client is, no more than [`AHEAD_BYTES`] and a piece of its reply are in
+//! memory, besides its outline (see [`crate::kv::flow`]) and [`SORTED_BYTES`] of what is sorted; and a reader for whose
+//! pieces nobody asks any more ends, since its view keeps old rows alive.
 
 use crate::actors::apply::{OnView, Source};
 use crate::actors::group::event::ReplyTo;
 use crate::actors::supervision::guarded;
 use crate::actors::viewed::Viewed;
 use crate::codec;
-use crate::kv::flow::{Head, Hearer};
+use crate::kv::flow::{Head, Hearer, Told};
 use crate::kv::{Machine, Reply};
 use crate::net::message::{Answer, Outcome, Piece, UnitId, Wanted};
 use crate::store::state::StateView;
@@ -27,8 +28,10 @@ const AHEAD_BYTES: usize = 2 * PIECE_BYTES;
 const READERS_MAX: usize = 8;
 /// Whoever waits for a piece hears at least so often that it is still to come.
 const LATER: Duration = Duration::from_secs(1);
-/// Elements between two looks at the time.
-const ELEMENTS_PER_LOOK: u64 = 1_024;
+/// Elements and nodes between two looks at the time.
+const STEPS_PER_LOOK: u64 = 64;
+/// Bytes that a reader keeps of what has to be sorted.
+const SORTED_BYTES: usize = 32 * 1024 * 1024;
 /// A client may take nothing for a minute; this is somewhat longer.
 const PATIENCE: Duration = Duration::from_secs(75);
 
@@ -207,43 +210,46 @@ impl Reading {
     /// Reads all of it; whether it was told whole.
     fn read(&self, source: Source, wanted: &Wanted, view: Box<dyn StateView>) -> bool {
         let rows = Viewed::new(view);
-        let machine = match Machine::open_to_read(source.group, source.rows, &rows) {
+        let mut machine = match Machine::open_to_read(source.group, source.rows, &rows) {
             Ok(Some(machine)) if !rows.has_failed() => machine,
             _ => return false,
         };
+        machine.set_ahead(source.ahead);
         let teller = Teller::of(self);
-        let whole = machine.flow(&rows, &wanted.words, source.now, &teller);
-        if rows.has_failed() {
+        let told = machine.flow(&rows, &wanted.words, source.now, &teller);
+        if rows.has_failed() || !teller.is_wanted.get() {
             return false;
         }
-        match whole {
-            Some(reply) => self.put(&Piece::Whole(reply)),
-            None => teller.left.get() == 0 && self.put(&teller.take_part(true)),
+        match told {
+            Told::Short(reply) => self.put(&Piece::Whole(reply)),
+            Told::All => self.put(&teller.take_part(true)),
+            Told::BrokenOff => return false,
         };
-        teller.left.get() == 0
+        true
     }
 }
 
 /// Cuts what is read into pieces.
 struct Teller<'a> {
     reading: &'a Reading,
-    looks: Cell<u64>,
+    steps: Cell<u64>,
+    is_wanted: Cell<bool>,
+    has_begun: Cell<bool>,
     head: Cell<Option<Head>>,
     part: RefCell<Vec<Reply>>,
     bytes: Cell<usize>,
-    /// Elements that are still to come.
-    left: Cell<u64>,
 }
 
 impl<'a> Teller<'a> {
     fn of(reading: &'a Reading) -> Self {
         Self {
             reading,
-            looks: Cell::new(0),
+            steps: Cell::new(0),
+            is_wanted: Cell::new(true),
+            has_begun: Cell::new(false),
             head: Cell::new(None),
             part: RefCell::default(),
             bytes: Cell::new(0),
-            left: Cell::new(0),
         }
     }
 
@@ -254,24 +260,30 @@ impl<'a> Teller<'a> {
 }
 
 impl Hearer for Teller<'_> {
-    fn counts(&self) -> bool {
-        self.looks.set(self.looks.get() + 1);
-        !self.looks.get().is_multiple_of(ELEMENTS_PER_LOOK) || self.reading.look()
+    fn room(&self) -> usize {
+        SORTED_BYTES
     }
 
-    fn begins(&self, head: Head) {
-        self.left.set(head.elements);
-        self.head.set(Some(head));
-    }
-
-    fn hears(&self, element: Reply) -> bool {
-        self.bytes.set(self.bytes.get() + element.bytes());
-        self.part.borrow_mut().push(element);
-        self.left.set(self.left.get().saturating_sub(1));
-        if self.bytes.get() < PIECE_BYTES || self.left.get() == 0 {
-            return self.counts();
+    fn waits(&self) -> bool {
+        self.steps.set(self.steps.get() + 1);
+        if self.is_wanted.get() && self.steps.get().is_multiple_of(STEPS_PER_LOOK) {
+            self.is_wanted.set(self.reading.look());
         }
-        self.reading.put(&self.take_part(false))
+        self.is_wanted.get()
+    }
+
+    fn hears(&self, part: Reply) -> bool {
+        if self.is_wanted.get() && self.bytes.get() >= PIECE_BYTES {
+            self.is_wanted.set(self.reading.put(&self.take_part(false)));
+        }
+        match (self.has_begun.replace(true), part) {
+            (false, Reply::Begins(head)) => self.head.set(Some(head)),
+            (_, part) => {
+                self.bytes.set(self.bytes.get() + part.bytes());
+                self.part.borrow_mut().push(part);
+            }
+        }
+        self.waits()
     }
 }
 
@@ -287,7 +299,7 @@ mod tests {
     use std::sync::mpsc::{Receiver, channel};
 
     const SOURCE: Source =
-        Source { group: GroupId(1), rows: RowGeneration(1), now: UnixMillis(1_000) };
+        Source { group: GroupId(1), rows: RowGeneration(1), now: UnixMillis(1_000), ahead: 0 };
     const ASKER: (ReplyTo, UnitId) = (ReplyTo::Worker(0), UnitId(7));
 
     fn words(line: &[&str]) -> Words {

@@ -6,6 +6,7 @@
 //! large it may be and how many digits are written are as in Redis.
 
 use super::number::{SumError, float};
+use crate::effort::Cost;
 
 /// Digits behind the point that are written; what follows is rounded.
 const PLACES: i32 = 17;
@@ -103,6 +104,14 @@ pub fn sum(a: &[u8], b: &[u8]) -> Result<String, SumError> {
     carry(&mut digits);
     round(&mut digits, -PLACES - lowest);
     write(negative, &digits)
+}
+
+/// What it may take to add this number to another.
+#[must_use]
+pub fn cost(text: &[u8]) -> Cost {
+    let has_long_exponent = text.iter().rev().skip(3).any(|byte| byte.eq_ignore_ascii_case(&b'e'))
+        && !matches!(text, [.., b'e' | b'E', b'+' | b'-', _, _]);
+    Cost::Units(if has_long_exponent { TEXT_BYTES_MAX } else { text.len() } as u64)
 }
 
 /// The digits of a number without sign and exponent, the lowest first, and how many are behind the point.

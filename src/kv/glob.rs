@@ -5,14 +5,31 @@
 //! tried again, which is enough, because an earlier one could only give up bytes that the last one can
 //! take as well.
 
+use crate::effort::{Cost, Effort};
+
 /// Whether all of `text` matches `pattern`.
 #[must_use]
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
+    compare(pattern, text, &mut 0)
+}
+
+/// The same, and what it takes is counted.
+pub(in crate::kv) fn matches_with(pattern: &[u8], text: &[u8], effort: &Effort) -> bool {
+    let mut pairs = 0;
+    let does = compare(pattern, text, &mut pairs);
+    effort.spend(Cost::Pairs(pairs));
+    does
+}
+
+#[inline]
+fn compare(pattern: &[u8], text: &[u8], pairs: &mut usize) -> bool {
     let (mut at, mut read) = (0, 0);
     // Behind the last `*`: the rest of the pattern, and where the text that it must match begins.
     let mut retry: Option<(usize, usize)> = None;
     loop {
         let rest = &pattern[at..];
+        // A class may take all the rest.
+        *pairs += if rest.first() == Some(&b'[') { rest.len() } else { 1 };
         if rest.first() == Some(&b'*') {
             at += 1;
             retry = Some((at, read));

@@ -20,6 +20,7 @@ pub mod flow;
 pub mod functions;
 pub mod glob;
 mod hash;
+mod head;
 mod keys;
 mod machine;
 pub mod migration;

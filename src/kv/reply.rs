@@ -3,6 +3,7 @@
 //! System errors come in two classes that are never mixed up: *not done* (sending it again is safe) and
 //! *outcome unknown* (it may or may not have been carried out).
 
+use super::head::{Head, Shape};
 use super::pubsub::News;
 use crate::codec::{self, DecodeError};
 use crate::database::shown;
@@ -53,6 +54,8 @@ pub enum Reply {
     Lists(Vec<(Reply, Reply)>),
     /// The digits of a number of any size; in RESP2 a bulk string. From feature level 8 on.
     BigNumber(String),
+    /// Within a reply of any size: a list, or a string, whose elements follow one by one. From feature level 11 on.
+    Begins(Head),
 }
 
 /// Where a bucket is that the asked group does not serve.
@@ -156,6 +159,14 @@ impl ReplyError {
     #[must_use]
     pub fn reply_too_large() -> Self {
         Self::err(REPLY_TOO_LARGE)
+    }
+
+    /// The same of a read that cannot be told at length: it would see the writes behind it.
+    #[must_use]
+    pub fn too_large_before_writes() -> Self {
+        Self::err(
+            "reply too large while writes follow in its pipeline: ask for less, or wait for it",
+        )
     }
 
     /// `ERR syntax error`.
@@ -292,10 +303,30 @@ impl Reply {
         matches!(self, Self::Error(error) if error.code == "ERR" && error.text == REPLY_TOO_LARGE)
     }
 
+    /// For how many of the [elements](Head::elements) of such a shape it stands.
+    #[must_use]
+    pub fn share_of(&self, shape: Shape) -> u64 {
+        match (shape, self) {
+            (Shape::Text, Self::Bulk(part)) => part.len() as u64,
+            _ => 1,
+        }
+    }
+
     /// 1 or 0.
     #[must_use]
     pub fn flag(yes: bool) -> Self {
         Self::Integer(i64::from(yes))
+    }
+
+    /// How many elements all its lists have.
+    pub(in crate::kv) fn elements(&self) -> usize {
+        match self {
+            Self::Array(items) | Self::Set(items) => items.iter().map(|it| 1 + it.elements()).sum(),
+            Self::Map(pairs) | Self::Pairs(pairs) | Self::Lists(pairs) => {
+                pairs.iter().map(|(_, value)| 2 + value.elements()).sum()
+            }
+            _ => 0,
+        }
     }
 
     /// Bytes it holds, about: what it is charged with wherever bytes are limited.
@@ -322,6 +353,7 @@ impl Reply {
             | Self::Double(_)
             | Self::Bool(_)
             | Self::NilArray
+            | Self::Begins(_)
             | Self::Redirect(_) => FIXED,
         }
     }

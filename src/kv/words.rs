@@ -88,6 +88,22 @@ impl Words {
         self.spec.is(flag::WRITE)
     }
 
+    /// The read that answers the same, if there is one: SORT and GEORADIUS have one while they store nothing.
+    #[must_use]
+    pub fn as_read(&self) -> Option<Self> {
+        if !self.is_write() {
+            return Some(self.clone());
+        }
+        let name = match self.spec.name {
+            "sort" => "sort_ro",
+            "georadius" => "georadius_ro",
+            "georadiusbymember" => "georadiusbymember_ro",
+            _ => return None,
+        };
+        let words = [&[name.into()], &self.words[1..]].concat();
+        Self::new(words).filter(|_| self.keys().nth(1).is_none())
+    }
+
     /// How long its client waits for something to take, milliseconds, 0 without end; `None` if it does not.
     #[must_use]
     pub fn patience(&self) -> Option<u64> {

@@ -1,9 +1,10 @@
-//! What a script uses: steps that it takes and bytes that it holds. Both are counted the same way on every
+//! What a script uses: steps, [time](crate::effort), and bytes that it holds. All are counted the same way on every
 //! replica, so that a script that goes too far fails on all of them or on none.
 //!
 //! Also sees to the end of tables and functions. Those that hold each other in a circle are emptied when the
 //! script is over; and long chains fall apart one by one, not as deep as they are long.
 
+use crate::effort::{Cost, Effort};
 use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::rc::{Rc, Weak};
@@ -13,6 +14,8 @@ use std::rc::{Rc, Weak};
 pub struct Limits {
     /// Steps: instructions, and what costs as much.
     pub steps: u64,
+    /// Units of [`Effort`].
+    pub effort: u64,
     /// Bytes held at a time.
     pub bytes: usize,
 }
@@ -20,7 +23,7 @@ pub struct Limits {
 /// It went too far. No `pcall` catches this.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Excess {
-    /// Too many steps.
+    /// Too many steps, or too much effort.
     #[error("it ran for too long")]
     Steps,
     /// Too many bytes.
@@ -43,6 +46,7 @@ pub struct Meter {
     /// By which tables place their fields: nobody can choose names that meet.
     seed: u64,
     steps: Cell<u64>,
+    effort: Effort,
     bytes: Cell<usize>,
     last_name: Cell<u64>,
     parts: RefCell<Vec<Weak<dyn Part>>>,
@@ -62,6 +66,7 @@ impl Meter {
             limits,
             seed,
             steps: Cell::new(0),
+            effort: Effort::default(),
             bytes: Cell::new(0),
             last_name: Cell::new(0),
             parts: RefCell::default(),
@@ -82,7 +87,13 @@ impl Meter {
     pub fn step(&self, steps: u64) -> Result<(), Excess> {
         let total = self.steps.get().saturating_add(steps);
         self.steps.set(total);
-        if total > self.limits.steps { Err(Excess::Steps) } else { Ok(()) }
+        let is_over = total > self.limits.steps || self.effort.spent() > self.limits.effort;
+        if is_over { Err(Excess::Steps) } else { Ok(()) }
+    }
+
+    /// Counts what takes longer than its steps say. Too much of it ends the script with its next step.
+    pub fn spend(&self, cost: Cost) {
+        self.effort.spend(cost);
     }
 
     /// Counts the steps that it takes to go through so many bytes.

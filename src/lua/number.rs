@@ -29,11 +29,6 @@ pub(super) fn parse(text: &[u8]) -> Option<f64> {
 
 /// As Lua shows it: with 14 digits at most.
 pub(super) fn show(number: f64) -> String {
-    #[expect(clippy::cast_possible_truncation, reason = "it is whole and small")]
-    if number.fract() == 0.0 && number.abs() < 1e14 && (number != 0.0 || number.is_sign_positive())
-    {
-        return (number as i64).to_string();
-    }
     general(number, 14, false)
 }
 
@@ -43,6 +38,10 @@ pub(super) fn general(number: f64, precision: usize, alternate: bool) -> String 
         return special(number).to_owned();
     }
     let precision = precision.max(1);
+    #[expect(clippy::cast_possible_truncation, reason = "it is whole and small")]
+    if !alternate && precision >= 14 && is_short_and_whole(number) {
+        return (number as i64).to_string();
+    }
     let text = format!("{number:.*e}", precision - 1);
     let (digits, power) = text.split_once('e').unwrap_or((&text, "0"));
     let power: i32 = power.parse().unwrap_or(0);
@@ -57,6 +56,11 @@ pub(super) fn general(number: f64, precision: usize, alternate: bool) -> String 
         shown.truncate(shown.trim_end_matches('0').trim_end_matches('.').len());
     }
     if is_plain { shown } else { shown + &exponent(power) }
+}
+
+/// Whether it has 14 digits at most, none behind the point, and is not -0.
+fn is_short_and_whole(number: f64) -> bool {
+    number.fract() == 0.0 && number.abs() < 1e14 && (number != 0.0 || number.is_sign_positive())
 }
 
 /// The exponent as C writes it: with a sign and two digits at least.

@@ -21,7 +21,7 @@ impl Host for Alone {
 
 fn run(text: &str) -> Result<String, String> {
     let script = Script::new(text.as_bytes()).map_err(|wrong| wrong.to_string())?;
-    let limits = Limits { steps: 5_000_000, bytes: 16 * 1024 * 1024 };
+    let limits = Limits { steps: 5_000_000, effort: 50_000_000, bytes: 16 * 1024 * 1024 };
     let words = [Bytes::from_static(b"one"), Bytes::from_static(b"two")];
     let run = Run { name: "test", lists: &[("ARGV", &words)], seed: 7, limits };
     script.run(&mut Alone, &run, |result| match result {

@@ -2,6 +2,7 @@
 
 use super::code;
 use super::meter::{Excess, Meter, Part};
+use crate::effort::Cost;
 use bytes::Bytes;
 use foldhash::fast::FixedState;
 use indexmap::IndexMap;
@@ -91,6 +92,7 @@ impl Text {
     pub fn new(meter: &Rc<Meter>, bytes: impl Into<Bytes>) -> Result<Self, Excess> {
         let bytes = bytes.into();
         meter.hold(bytes.len() + TEXT_BYTES)?;
+        meter.spend(Cost::Bytes(bytes.len()));
         Ok(Self::counted(meter, bytes))
     }
 

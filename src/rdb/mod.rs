@@ -18,7 +18,7 @@ mod writer;
 
 pub use file::{DumpFile, Record, checksum};
 pub use output::DumpOutput;
-pub use payload::{as_file, libraries, opened, sealed};
+pub use payload::{Seal, as_file, libraries, opened, sealed};
 pub use reader::{has_expiring_fields, read_value};
 pub use source::Source;
 pub use streams::NodeSizes;

@@ -3,7 +3,7 @@
 use super::source::{array, byte, text};
 use super::{LIBRARY, RdbError, VERSION_NEWEST, VERSION_OF_FUNCTIONS};
 use bytes::Bytes;
-use crc::{CRC_64_REDIS, Crc, Table};
+use crc::{CRC_64_REDIS, Crc, Digest, Table};
 
 /// Sixteen tables: one step for sixteen bytes.
 pub(super) static CHECKSUM: Crc<u64, Table<16>> = Crc::<u64, Table<16>>::new(&CRC_64_REDIS);
@@ -11,13 +11,35 @@ pub(super) static CHECKSUM: Crc<u64, Table<16>> = Crc::<u64, Table<16>>::new(&CR
 const FOOTER_BYTES: usize = 10;
 const REFUSED: RdbError = RdbError::Damaged("DUMP payload version or checksum are wrong");
 
+/// Seals a value that begins with its type, and comes in parts.
+pub struct Seal(Digest<'static, u64, Table<16>>);
+
+impl Default for Seal {
+    fn default() -> Self {
+        Self(CHECKSUM.digest())
+    }
+}
+
+impl Seal {
+    /// The next part.
+    pub fn covers(&mut self, part: &[u8]) {
+        self.0.update(part);
+    }
+
+    /// The last part, with what ends the whole.
+    #[must_use]
+    pub fn end(mut self, mut part: Vec<u8>, version: u16) -> Vec<u8> {
+        part.extend_from_slice(&version.to_le_bytes());
+        self.covers(&part);
+        part.extend_from_slice(&self.0.finalize().to_le_bytes());
+        part
+    }
+}
+
 /// Seals a value that begins with its type.
 #[must_use]
-pub fn sealed(mut value: Vec<u8>, version: u16) -> Vec<u8> {
-    value.extend_from_slice(&version.to_le_bytes());
-    let checksum = CHECKSUM.checksum(&value);
-    value.extend_from_slice(&checksum.to_le_bytes());
-    value
+pub fn sealed(value: Vec<u8>, version: u16) -> Vec<u8> {
+    Seal::default().end(value, version)
 }
 
 /// The type and the value that were sealed.

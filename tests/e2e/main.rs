@@ -66,6 +66,7 @@ mod info;
 mod joining;
 mod leases;
 mod links;
+mod long_replies;
 mod membership;
 mod memory;
 mod messages;

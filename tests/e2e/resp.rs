@@ -49,6 +49,11 @@ impl Client {
         self.reader.get_mut().write_all(bytes)
     }
 
+    /// Waits until a reply begins, and reads none of it.
+    pub(crate) fn await_reply(&mut self) -> io::Result<()> {
+        self.reader.fill_buf().map(drop)
+    }
+
     /// Reads one reply.
     pub(crate) fn read(&mut self) -> io::Result<Reply> {
         let mut line = Vec::new();

@@ -91,6 +91,11 @@ struct Hosted {
 }
 
 impl Hosted {
+    fn source(&self, group: GroupId, now: UnixMillis) -> Source {
+        let ahead = self.machine.as_ref().map_or(0, Machine::ahead);
+        Source { group, rows: self.rows, now, ahead }
+    }
+
     fn control(&self) -> Control {
         Control {
             generation: self.rows.0,
@@ -474,7 +479,7 @@ impl<S: ApplySink> Applier<S> {
         let hosted = &self.groups[&group];
         let Some(machine) = &hosted.machine else { return };
         let now = machine.applied(hosted.generation).time;
-        let begins = self.sink.moment(Source { group, rows: hosted.rows, now }, index, moment);
+        let begins = self.sink.moment(hosted.source(group, now), index, moment);
         if let Some(begins) = begins {
             self.after_freeze.push(AfterFreeze::Read(begins));
             self.holds = true;
@@ -558,7 +563,7 @@ impl<S: ApplySink> Applier<S> {
         }
         waits.into_iter().for_each(|read| self.wait(group, read));
         let has_ended = until.is_some_and(|until| self.sink.clock() >= until);
-        let source = Source { group, rows: self.groups[&group].rows, now };
+        let source = self.groups[&group].source(group, now);
         for (to, unit, wanted) in pieces {
             if has_ended {
                 let outcome = Outcome::NotDone(Refusal::NotLeader(None));

@@ -206,6 +206,8 @@ pub struct Source {
     pub rows: RowGeneration,
     /// The time by which the rest of a key's life is told.
     pub now: UnixMillis,
+    /// The group's time is so many milliseconds ahead of the nodes' clocks.
+    pub ahead: i64,
 }
 
 /// Where the apply thread's results go. Must not block.

@@ -190,6 +190,10 @@ impl Machine {
         }
     }
 
+    pub(super) fn ahead(&self) -> i64 {
+        if let Self::Keys(machine) = self { machine.ahead() } else { 0 }
+    }
+
     pub(super) fn flush_meta(&mut self, rows: &mut impl Rows) {
         match self {
             Self::Config(machine) => machine.flush_meta(rows),

@@ -198,7 +198,8 @@ pub struct Route {
     pub replies: usize,
 }
 
-/// A read that is confirmed: it may be answered from the state as it is now.
+/// A read that is confirmed: it may be answered from the state as it is now. Or a later piece of a
+/// long reply, which is answered from the view of its first.
 #[derive(Debug)]
 pub struct ConfirmedRead {
     /// The asker.

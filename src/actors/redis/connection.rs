@@ -100,6 +100,12 @@ impl Pending {
         error.code == "NOPERM" && self.found.is_some_and(|found| found.spec().is(flag::BLOCKING))
     }
 
+    /// Whether a read before it, carried out after it, finds the same.
+    fn leaves_reads_alone(&self) -> bool {
+        let harmless = [Name::Ping, Name::Echo, Name::Quit, Name::Client, Name::Multi];
+        self.only_reads() || self.is_rejected || harmless.into_iter().any(|name| self.is(name))
+    }
+
     /// Whether it certainly changes nothing.
     fn only_reads(&self) -> bool {
         self.found.is_some_and(|found| found.spec().is(flag::READONLY))

@@ -8,7 +8,7 @@ use super::registry::Entry;
 use crate::actors::tallies::Counter;
 use crate::kv::Reply;
 use crate::kv::flow::Head;
-use crate::net::resp::{Paired, RespVersion, encode, encode_head, encode_push};
+use crate::net::resp::{RespVersion, Unfinished, encode, encode_push};
 use bytes::{Buf, BytesMut};
 use std::future::Future;
 use std::io;
@@ -24,14 +24,18 @@ const KEPT_BYTES: usize = 256 * 1024;
 const PATIENCE: Duration = Duration::from_secs(60);
 /// How long a client that was told why it has to go may still send.
 const LINGER: Duration = Duration::from_millis(500);
+/// So much of what a client sends while it waits for a long reply is read, bytes.
+const AHEAD_BYTES_MAX: usize = 1024 * 1024;
 
 /// See the module's first lines.
 pub(super) struct Output<'a, S> {
     stream: &'a mut S,
     entry: Arc<Entry>,
     gathered: BytesMut,
-    /// How the elements of the present long reply stand.
-    paired: Paired,
+    /// The present long reply.
+    long: Unfinished,
+    /// What the client has sent while it waited for that.
+    ahead: BytesMut,
     /// Where large answers are kept until the client has taken them.
     room: Arc<Room>,
     patience: Duration,
@@ -44,7 +48,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
             stream,
             entry,
             gathered: BytesMut::new(),
-            paired: Paired::default(),
+            long: Unfinished::default(),
+            ahead: BytesMut::new(),
             room,
             patience: PATIENCE,
         }
@@ -70,12 +75,8 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
         elements: Vec<Reply>,
         version: RespVersion,
     ) -> io::Result<()> {
-        if let Some(head) = head {
-            self.paired = encode_head(head, version, &mut self.gathered);
-        }
-        for element in elements {
-            self.paired.begin(&mut self.gathered);
-            encode(&element, version, &mut self.gathered);
+        for part in head.map(Reply::Begins).into_iter().chain(elements) {
+            self.long.encode(&part, version, &mut self.gathered);
         }
         self.write().await
     }
@@ -144,10 +145,36 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
     /// # Errors
     /// When the client is gone.
     pub(super) async fn read(&mut self, buffer: &mut BytesMut) -> io::Result<usize> {
-        let read = self.stream.read_buf(buffer).await;
+        let read = if self.ahead.is_empty() {
+            self.stream.read_buf(buffer).await
+        } else {
+            buffer.extend_from_slice(&self.ahead);
+            Ok(std::mem::take(&mut self.ahead).len())
+        };
         self.entry.stir();
         Counter::Reads.add(1);
         read.inspect(|bytes| Counter::BytesIn.add(*bytes))
+    }
+
+    /// Writes what has gathered, and lets some time pass while a long reply is not ready.
+    ///
+    /// # Errors
+    /// When the client is gone or killed. Only who reads hears that it has gone.
+    pub(super) async fn pause(&mut self, time: Duration) -> io::Result<()> {
+        self.write().await?;
+        let mut over = std::pin::pin!(tokio::time::sleep(time));
+        loop {
+            let has_room = self.ahead.len() < AHEAD_BYTES_MAX;
+            let is_there = tokio::select! {
+                biased;
+                read = self.stream.read_buf(&mut self.ahead), if has_room => read? > 0,
+                () = self.entry.killed() => false,
+                () = &mut over => return Ok(()),
+            };
+            if !is_there {
+                return Err(io::ErrorKind::ConnectionAborted.into());
+            }
+        }
     }
 
     /// Closes our side. When the client may still be sending, what comes is read for a moment, or the
@@ -230,6 +257,20 @@ mod tests {
         output.patience = Duration::from_millis(20);
         let error = output.reply(large(), RespVersion::Resp2).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+    }
+
+    #[tokio::test]
+    async fn a_pause_keeps_what_comes_and_hears_that_the_client_has_gone() {
+        let registry = Registry::new(1, 0, 0);
+        let (mut ours, mut theirs) = tokio::io::duplex(1024);
+        let mut output = Output::new(&mut ours, entry(&registry), registry.answers.clone());
+        theirs.write_all(b"NG").await.unwrap();
+        output.pause(Duration::from_millis(1)).await.unwrap();
+        let mut buffer = BytesMut::from("PI");
+        assert_eq!((output.read(&mut buffer).await.unwrap(), &buffer[..]), (2, &b"PING"[..]));
+        drop(theirs);
+        let error = output.pause(PATIENCE).await.unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::ConnectionAborted);
     }
 
     #[tokio::test]

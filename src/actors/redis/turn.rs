@@ -118,6 +118,11 @@ impl Turn {
         self.origins.push(Origin::Ready(reply));
     }
 
+    /// No more commands join it.
+    pub(super) fn seal(&mut self) {
+        self.sealed = true;
+    }
+
     /// A command for the group of its bucket.
     ///
     /// # Errors
@@ -209,11 +214,13 @@ impl Turn {
 
     /// Sends everything off; the replies, in order. It is not to be used any more.
     pub(super) async fn finish(&mut self, router: &Router, mode: Mode) -> Few<Reply> {
+        let overtaken =
+            if self.is_brief { self.units.iter().map(overtaken).collect() } else { Vec::new() };
         let settled = match self.submit(router, mode) {
             Some(ticket) => ticket.await,
             None => Few::new(),
         };
-        let mut replies = self.replies(settled, router, mode);
+        let mut replies = self.replies(settled, &overtaken, router, mode);
         for reply in &mut replies {
             if let Reply::Redirect(redirect) = *reply {
                 *reply = Box::pin(cluster::moved(router, redirect)).await.into();
@@ -231,8 +238,20 @@ impl Turn {
     }
 
     /// Puts together what has become of its units, and sends on what scripts have published.
-    fn replies(&mut self, settled: Few<Settled>, router: &Router, mode: Mode) -> Few<Reply> {
+    fn replies(
+        &mut self,
+        settled: Few<Settled>,
+        overtaken: &[usize],
+        router: &Router,
+        mode: Mode,
+    ) -> Few<Reply> {
         let mut units: Few<_> = settled.into_iter().map(|one| Answered::of(one, mode)).collect();
+        for (unit, overtaken) in units.iter_mut().zip(overtaken) {
+            let replies = unit.replies.as_mut_slice().iter_mut().take(*overtaken);
+            for reply in replies.filter(|reply| reply.is_too_large()) {
+                *reply = ReplyError::too_large_before_writes().into();
+            }
+        }
         let (mut replies, mut news) = (Few::with_capacity(self.origins.len()), Vec::new());
         for origin in self.origins.drain(..) {
             let reply = match origin {
@@ -271,7 +290,7 @@ struct Answered {
 }
 
 impl Answered {
-    fn of(Settled { outcome, hint }: Settled, mode: Mode) -> Self {
+    fn of(Settled { outcome, hint, .. }: Settled, mode: Mode) -> Self {
         let leader = match outcome {
             Outcome::NotDone(Refusal::NotLeader(leader)) if mode == Mode::Here => leader,
             _ => None,
@@ -295,6 +314,15 @@ fn in_order(asks: Vec<Ask>) -> Vec<Ask> {
         return asks;
     }
     asks.into_iter().map(|ask| Ask { command: ask.command.at_length(), ..ask }).collect()
+}
+
+/// So many of a unit's commands have a write behind them, and must not be repeated.
+fn overtaken(unit: &Draft) -> usize {
+    let changes = |command: &Command| match command {
+        Command::Words(words) if words.is_write() => words.as_read().is_none(),
+        command => command.is_write(),
+    };
+    unit.asks.iter().rposition(|ask| changes(&ask.command)).unwrap_or(0)
 }
 
 fn target_of(router: &Router, bucket: Bucket) -> Target {

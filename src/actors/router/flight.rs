@@ -12,6 +12,7 @@ mod tests;
 
 use super::gather::Sink;
 use super::sessions::Sessions;
+use super::target::Target;
 use super::ticket::{Settled, Ticket, ticket};
 use crate::actors::board::Board;
 use crate::actors::group::event::{Event, ReplyTo};
@@ -60,15 +61,6 @@ pub enum Mode {
     /// To this node's own replica. It waits while nobody leads; once another node does, its client is told
     /// to go there (the cluster port).
     Here,
-}
-
-/// Whom a unit is for.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Target {
-    /// The group that owns this bucket, whichever that is when the unit is sent.
-    Bucket(Bucket),
-    /// This group.
-    Group(GroupId),
 }
 
 /// See the module's first lines. Cloning gives another handle on the same router.
@@ -415,7 +407,7 @@ impl Inner {
 
     fn group(&self, target: Target) -> Option<GroupId> {
         match target {
-            Target::Group(group) => Some(group),
+            Target::Group(group) | Target::Replica(group, _) => Some(group),
             Target::Bucket(bucket) => self.owner(bucket),
         }
     }
@@ -432,9 +424,20 @@ impl Inner {
         self.shared.leader(group, self.boards.get(&group), self.routing.as_deref())
     }
 
+    /// The node that is to answer a unit, as far as this one knows.
+    fn answerer(&self, target: Target) -> Option<NodeId> {
+        match target {
+            Target::Replica(_, node) => Some(node),
+            _ => self.leader(self.group(target)?),
+        }
+    }
+
     /// Where a unit goes. What was refused again and again goes by guess: the replica here may be one that
     /// the group has done without for long.
     fn leader_for(&self, group: GroupId, flight: &Flight) -> Option<NodeId> {
+        if let Target::Replica(_, node) = flight.target {
+            return Some(node);
+        }
         let known = self.leader(group);
         let news = known.is_some() && known != flight.asked;
         if flight.pause_millis < RETRY_MILLIS.1 || news || known == Some(self.shared.node) {
@@ -480,7 +483,7 @@ impl Inner {
             Some(Refusal::Busy)
         };
         if let Some(refusal) = refusal {
-            sink.settle(Settled { outcome: Outcome::NotDone(refusal), hint: None });
+            sink.settle(Settled::from(Outcome::NotDone(refusal)));
             return None;
         }
         let rest = rest_millis(&work);
@@ -519,7 +522,7 @@ impl Inner {
         let Some(flight) = self.flights.get(&id) else { return };
         let group = self.group(flight.target);
         let mode = flight.mode;
-        // Whoever waits does so where the group is led, and long replies are kept there.
+        // Whoever waits does so where the group is led, and long replies begin there.
         let stays = matches!(flight.work, Work::Await(_) | Work::Forget(_) | Work::Piece(_));
         let may_observe = flight.is_read && flight.observer != Observer::GaveUp && !stays;
         if let (true, Some(group)) = (may_observe, group) {
@@ -551,6 +554,15 @@ impl Inner {
             }
             return;
         };
+        let asked = match destination {
+            Destination::Here(_) => Some(self.shared.node),
+            Destination::Peer(peer) => Some(peer),
+            Destination::Through(_) => leader,
+        };
+        // Two replicas would read one reply from two views, and an answer does not say whose it is.
+        if flight.open > 0 && flight.asked != asked && matches!(flight.work, Work::Piece(_)) {
+            return self.settle(id, Outcome::Unknown);
+        }
         let is_new = !flight.is_read && flight.numbered.is_none();
         let forwarded = !matches!(destination, Destination::Here(_));
         let time = (forwarded && is_new).then(|| self.sessions.time(group, self.clock(now), now));
@@ -560,11 +572,7 @@ impl Inner {
             flight.numbered = Some(group);
         }
         (flight.place, flight.observer) = (Place::Sent(destination, now), observer);
-        flight.asked = match destination {
-            Destination::Here(_) => Some(self.shared.node),
-            Destination::Peer(peer) => Some(peer),
-            Destination::Through(_) => leader,
-        };
+        flight.asked = asked;
         let unit = Unit { id, group, work: flight.work.clone() };
         self.outgoing.entry(destination).or_default().push(unit);
     }
@@ -650,7 +658,14 @@ impl Inner {
             (_, Some(group)) => Some(format!("group {group}")),
             (_, None) => Some("no group owns this bucket yet".into()),
         };
-        flight.sink.settle(Settled { outcome, hint });
+        let keeper = match (&flight.work, flight.place) {
+            (Work::Piece(_), Place::Sent(Destination::Here(_) | Destination::Peer(_), _)) => {
+                let group = self.group(flight.target);
+                group.zip(flight.asked).map(|(group, node)| Target::Replica(group, node))
+            }
+            _ => None,
+        };
+        flight.sink.settle(Settled { outcome, hint, keeper });
     }
 }
 

@@ -50,7 +50,7 @@ impl Sink {
         let sink = inner.sink.take();
         drop(inner);
         if let Some(sink) = sink {
-            sink.settle(Settled { outcome, hint: None });
+            sink.settle(outcome.into());
         }
     }
 }
@@ -63,7 +63,7 @@ mod tests {
 
     fn done(replies: &[i64]) -> Settled {
         let replies = replies.iter().map(|number| Reply::Integer(*number)).collect();
-        Settled { outcome: Outcome::Done(replies), hint: None }
+        Settled::from(Outcome::Done(replies))
     }
 
     #[test]
@@ -78,7 +78,7 @@ mod tests {
             // A part of a part.
             let inner = Gather::new(vec![Reply::Nil, Reply::Integer(3)], 1, outer);
             let outcome = Outcome::NotDone(Refusal::Moving);
-            Sink::Part(inner, vec![0]).settle(Settled { outcome, hint: None });
+            Sink::Part(inner, vec![0]).settle(outcome.into());
             let Outcome::Done(replies) = &ticket.await[0].outcome else { panic!() };
             assert_eq!(replies[0], Reply::Integer(0));
             assert!(matches!(&replies[1], Reply::Error(error) if error.code == "TRYAGAIN"));

@@ -9,7 +9,9 @@ mod flight;
 mod gather;
 mod newborn;
 mod sessions;
+mod target;
 mod ticket;
 
-pub use flight::{Addresses, Mode, Router, Target, worker_of};
+pub use flight::{Addresses, Mode, Router, worker_of};
+pub use target::Target;
 pub use ticket::{Settled, Ticket, trouble_reply};

@@ -1,5 +1,6 @@
 //! What a connection holds while its units are on their way: a future of all their outcomes.
 
+use super::target::Target;
 use crate::kv::{Reply, ReplyError};
 use crate::limits::UNIT_BYTES_MAX;
 use crate::net::message::{Outcome, Refusal};
@@ -17,6 +18,14 @@ pub struct Settled {
     pub outcome: Outcome,
     /// For "not done" at the deadline: what the user should know.
     pub hint: Option<String>,
+    /// For a piece of a long reply: where the others are, if that is known.
+    pub keeper: Option<Target>,
+}
+
+impl From<Outcome> for Settled {
+    fn from(outcome: Outcome) -> Self {
+        Self { outcome, hint: None, keeper: None }
+    }
 }
 
 impl Settled {

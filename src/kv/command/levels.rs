@@ -2,8 +2,9 @@
 
 use super::{Command, Describe};
 use crate::kv::eval::ScriptCommand;
-use crate::kv::flow::BRIEF_BYTES_MAX;
+use crate::kv::flow::{ALL_READS_LEVEL, BRIEF_BYTES_MAX, LISTS_LEVEL};
 use crate::kv::whole::ClusterWide;
+use crate::kv::words::Words;
 
 /// The feature level from which on all nodes know [`Command::IncrByDecimal`].
 const DECIMALS_LEVEL: u32 = 2;
@@ -11,8 +12,8 @@ const DECIMALS_LEVEL: u32 = 2;
 const TYPES_LEVEL: u32 = 3;
 /// The same for [`Command::Eval`] and all that follow it.
 const SCRIPTS_LEVEL: u32 = 4;
-/// The first feature level at which replies may be of any size, and replicas are compared.
-const FLOW_LEVEL: u32 = 5;
+/// The first feature level at which replicas are compared.
+const COMPARE_LEVEL: u32 = 5;
 /// The first feature level at which values are dumped and backed up.
 const DUMPS_LEVEL: u32 = 6;
 /// The first feature level with functions, users, and all of OBJECT.
@@ -61,9 +62,9 @@ impl Command {
                 level >= TYPES_LEVEL && commands.iter().all(|command| command.is_known(level))
             }
             Self::Words(words) => level >= words.spec().level,
-            Self::Within { words, .. } => level >= FLOW_LEVEL.max(words.spec().level),
+            Self::Within { words, .. } => level >= LISTS_LEVEL.max(words.spec().level),
             Self::Watch { .. } => level >= TYPES_LEVEL,
-            Self::Compare { .. } => level >= FLOW_LEVEL,
+            Self::Compare { .. } => level >= COMPARE_LEVEL,
             Self::Save { .. } => level >= DUMPS_LEVEL,
             Self::Describe { what: Describe::Encoding | Describe::Memory, .. } => true,
             Self::Describe { .. } => level >= FUNCTIONS_LEVEL,
@@ -85,10 +86,19 @@ impl Command {
     #[must_use]
     pub fn briefly(self, level: u32) -> Self {
         match self {
-            Self::Words(words) if words.spec().flows && level >= FLOW_LEVEL => {
+            Self::Words(words) if words.spec().brief_level.is_some_and(|first| level >= first) => {
                 Self::Within { words, bytes: BRIEF_BYTES_MAX }
             }
             command => command,
+        }
+    }
+
+    /// By which words its reply can be told at any size, if all nodes know how.
+    #[must_use]
+    pub fn as_long_read(&self, level: u32) -> Option<Words> {
+        match self {
+            Self::Words(words) if level >= ALL_READS_LEVEL => words.as_read(),
+            _ => None,
         }
     }
 }

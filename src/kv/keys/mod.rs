@@ -4,17 +4,20 @@
 
 mod collection;
 mod fields;
+mod gathered;
+mod ground;
 mod text;
 
 use crate::kv::answer::{Answer, DamagedRow, Fault};
 use crate::kv::events::Class;
-use crate::kv::flow::Outlet;
-use crate::kv::reply::{Reply, ReplyError};
+use crate::kv::reply::ReplyError;
 use crate::kv::tree::Nodes;
 use crate::time::UnixMillis;
 use bytes::Bytes;
 pub(in crate::kv) use collection::{Collection, Head, Kind};
 pub(in crate::kv) use fields::Fields;
+pub(in crate::kv) use gathered::{Gathered, Heap};
+pub(in crate::kv) use ground::Ground;
 pub(in crate::kv) use text::{Text, WHOLE_BYTES_MAX, length_of, overwrite};
 
 /// Carries a command out: its words, the name first.
@@ -27,50 +30,6 @@ pub(in crate::kv) trait Keys {
 
     /// A number that nobody can tell beforehand, and that is the same on all replicas.
     fn random(&mut self) -> u64;
-}
-
-/// What stays as it is while a command runs.
-pub(in crate::kv) trait Ground: Nodes {
-    /// The hash by which the elements of hashes and sets are ordered.
-    fn hash(&self, text: &[u8]) -> u64;
-
-    /// The present time.
-    fn time(&self) -> UnixMillis;
-
-    /// The replicated time, by which things expire. For a read it may be earlier.
-    fn applied_time(&self) -> UnixMillis;
-
-    /// A point in time as the nodes' clocks tell it. For replies of reads only: replicas differ in it.
-    fn by_clocks(&self, time: UnixMillis) -> u64;
-
-    /// Bytes that the reply may have.
-    fn room(&self) -> usize;
-
-    /// Bytes that a string may have.
-    fn text_bytes_max(&self) -> u64;
-
-    /// Where the elements of the reply go, if it is not put together.
-    fn outlet(&self) -> Option<&dyn Outlet>;
-
-    /// Counts work that neither words nor replies tell of, in steps as scripts take them.
-    fn works(&self, steps: u64);
-
-    /// Counts bytes by which a value has grown, and that the words do not tell of.
-    fn grew(&self, bytes: usize);
-
-    /// The feature level by which this is carried out.
-    fn level(&self) -> u32;
-
-    /// The key that was opened last has changed: the event, as Redis calls it. That the key is new
-    /// or gone need not be said.
-    fn notify(&self, class: Class, event: &'static str);
-
-    /// The same, if so many elements are any.
-    fn notify_of(&self, elements: u64, class: Class, event: &'static str) {
-        if elements > 0 {
-            self.notify(class, event);
-        }
-    }
 }
 
 /// A key in the hand.
@@ -265,56 +224,6 @@ impl Entry {
 /// The fields of a hash as they are now.
 pub(in crate::kv) fn fields_of<'a>(held: &'a mut Collection, ground: &'a dyn Ground) -> Fields<'a> {
     Fields { held, nodes: ground, time: ground.applied_time() }
-}
-
-/// The elements of a reply, no more of them than fit; none if they go elsewhere.
-pub(in crate::kv) struct Gathered<'a> {
-    outlet: Option<&'a dyn Outlet>,
-    heap: Heap,
-    room: usize,
-}
-
-/// What was gathered while something else was in the hand.
-#[derive(Default)]
-pub(in crate::kv) struct Heap {
-    replies: Vec<Reply>,
-    bytes: usize,
-}
-
-impl<'a> Gathered<'a> {
-    pub(in crate::kv) fn new(ground: &'a dyn Ground) -> Self {
-        Self::go_on(ground, Heap::default())
-    }
-
-    pub(in crate::kv) fn go_on(ground: &'a dyn Ground, heap: Heap) -> Self {
-        Self { outlet: ground.outlet(), heap, room: ground.room() }
-    }
-
-    /// To [go on](Self::go_on) later.
-    pub(in crate::kv) fn pause(self) -> Heap {
-        self.heap
-    }
-
-    /// Whether there is room for more.
-    pub(in crate::kv) fn push(&mut self, reply: Reply) -> bool {
-        if let Some(outlet) = self.outlet {
-            return outlet.take(reply);
-        }
-        self.heap.bytes = self.heap.bytes.saturating_add(reply.bytes());
-        self.heap.replies.push(reply);
-        self.heap.bytes <= self.room
-    }
-
-    pub(in crate::kv) fn len(&self) -> usize {
-        self.heap.replies.len()
-    }
-
-    pub(in crate::kv) fn finish(self) -> Result<Vec<Reply>, Fault> {
-        if self.heap.bytes > self.room {
-            return Err(ReplyError::reply_too_large().into());
-        }
-        Ok(self.heap.replies)
-    }
 }
 
 /// No keys: whoever looks at one is told so. For the words of a command alone.

@@ -3,6 +3,7 @@
 use super::fault::Answer;
 use super::slot::Life;
 use super::state::Machine;
+use crate::kv::decimal;
 use crate::kv::events::Class;
 use crate::kv::number::{self, SumError};
 use crate::kv::reply::{Reply, ReplyError};
@@ -36,6 +37,7 @@ impl Machine {
         let mut slot = self.find_text(rows, key)?;
         let held = slot.live.take();
         let before = held.as_ref().map_or(&b"0"[..], |held| &held.value);
+        [before, by].into_iter().for_each(|text| self.effort.spend(decimal::cost(text)));
         let text = sum(before, by).map_err(SumError::to_reply)?;
         self.check_size(text.len() as u64)?;
         self.put(rows, slot, held.as_ref().map_or(Life::Endless, Life::of), text.as_bytes());

@@ -8,6 +8,7 @@ use super::state::Machine;
 use super::whole::count_reply;
 use crate::codec;
 use crate::database::{self, DATABASES};
+use crate::effort::Cost;
 use crate::ids::Bucket;
 use crate::rows::Rows;
 use bytes::Bytes;
@@ -77,6 +78,11 @@ impl Databases {
         }
     }
 
+    /// How many buckets have keys of these databases.
+    pub(super) fn count_buckets(&self) -> usize {
+        self.buckets.len()
+    }
+
     fn has(&self, bucket: Bucket) -> u64 {
         self.buckets.get(&bucket).map_or(0, |counts| counts.values().sum())
     }
@@ -97,9 +103,13 @@ impl Machine {
     /// How many keys each database has.
     pub(super) fn db_sizes(&self) -> Vec<u64> {
         let mut sizes = vec![0; usize::from(DATABASES)];
-        for bucket in self.databases.buckets.keys() {
-            for database in 1..DATABASES {
-                sizes[usize::from(database)] += self.keys_of(*bucket, database);
+        self.effort.spend(Cost::Buckets(self.databases.count_buckets()));
+        for (bucket, counts) in &self.databases.buckets {
+            let state = self.buckets.get(*bucket);
+            if state.is_some_and(|state| state.ownership.is_served() && state.keys > 0) {
+                for (database, count) in counts.range(1..DATABASES) {
+                    sizes[usize::from(*database)] += count;
+                }
             }
         }
         sizes[0] = self.buckets.keys().saturating_sub(sizes.iter().sum());
@@ -121,6 +131,7 @@ impl Machine {
         self.change_watched(rows, Some(database));
         self.bells.all_changed();
         self.notes.all_changed();
+        self.effort.spend(Cost::Buckets(2 * usize::from(crate::limits::BUCKETS)));
         let mut removed = 0;
         for bucket in (0..crate::limits::BUCKETS).map(Bucket) {
             let count = self.keys_of(bucket, database);

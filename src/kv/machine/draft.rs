@@ -8,13 +8,13 @@ use super::layout::{Held, Layout};
 use super::state::{Machine, reply_of};
 use super::texts;
 use crate::database;
+use crate::effort::{Cost, Effort};
 use crate::ids::{Bucket, Epoch};
 use crate::kv::Words;
 use crate::kv::events::Class;
-use crate::kv::flow::{Counting, Head, Hearer, Outlet, Telling};
+use crate::kv::flow::{self, Hearer, Outlet, Told};
 use crate::kv::hash::key_hash;
 use crate::kv::keys::{Entry, Ground, Keys, Value};
-use crate::kv::reply::Reply;
 use crate::kv::tree::Nodes;
 use crate::kv::types::{Out, kind_of, write};
 use crate::rows::Rows;
@@ -45,6 +45,7 @@ struct Here<'a, R> {
     room: usize,
     text_bytes_max: u64,
     work: &'a Cell<u64>,
+    effort: &'a Effort,
     level: u32,
     outlet: Option<&'a dyn Outlet>,
     /// The key's data row, if anybody listens to events.
@@ -58,8 +59,16 @@ const NODE_STEPS: u64 = 50;
 
 impl<R: Rows> Nodes for Here<'_, R> {
     fn node(&self, tree: u64, number: u64) -> Option<Bytes> {
+        // Without its node the command fails, which is how it ends when nobody waits for it any more.
+        if self.outlet.is_some_and(|outlet| !outlet.hearer().waits()) {
+            return None;
+        }
         self.works(NODE_STEPS);
         self.rows.get(&self.layout.part(self.home.0, self.home.1, tree, number))
+    }
+
+    fn effort(&self) -> &Effort {
+        self.effort
     }
 }
 
@@ -115,6 +124,7 @@ impl<R: Rows> Keys for Draft<'_, R> {
     fn open(&mut self, key: &Bytes) -> Result<(&mut Entry, &dyn Ground), Fault> {
         let (bucket, epoch, row) = self.machine.row_of(key)?;
         self.ground.home = (bucket, epoch);
+        self.machine.effort.spend(Cost::Touch);
         if !self.desk.keys.contains_key(&row) {
             let mut slot = self.machine.load(self.rows, bucket, row.clone(), key.len())?;
             let entry = match slot.live.take() {
@@ -220,6 +230,7 @@ impl Machine {
             room: budget.room(),
             text_bytes_max: self.meta.value_bytes_max,
             work: &self.work,
+            effort: &self.effort,
             level: budget.level(),
             outlet,
             row: None,
@@ -239,8 +250,7 @@ impl Machine {
         self.run_words(rows, &mut Desk::default(), words, now, budget, None)
     }
 
-    /// Carries out a read whose reply may be of any size (see [`Spec::flows`](crate::kv::spec::Spec)), and tells it
-    /// to who hears it. The reply, if it is no list or an empty one.
+    /// Carries out a read whose reply may be of any size, and tells it to who hears it.
     #[must_use]
     pub fn flow(
         &self,
@@ -248,18 +258,11 @@ impl Machine {
         words: &Words,
         now: UnixMillis,
         hearer: &dyn Hearer,
-    ) -> Option<Reply> {
+    ) -> Told {
         let now = now.max(self.meta.time);
-        let run = |outlet: &dyn Outlet| {
-            let budget = Budget::default();
-            let desk = &mut Desk::default();
+        flow::tell(hearer, |outlet| {
+            let (desk, budget) = (&mut Desk::default(), Budget::default());
             reply_of(self.run_words(rows, desk, words, now, &budget, Some(outlet)))
-        };
-        let counting = Counting { hearer, count: Cell::new(0) };
-        let reply = run(&counting);
-        let Some(head) = Head::of(&reply, counting.count.get()) else { return Some(reply) };
-        hearer.begins(head);
-        run(&Telling(hearer));
-        None
+        })
     }
 }

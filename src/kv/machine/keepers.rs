@@ -43,6 +43,10 @@ impl<R: Rows> Keeper for Writing<'_, R> {
         self.machine.work.take()
     }
 
+    fn effort(&mut self) -> u64 {
+        self.machine.effort.take()
+    }
+
     fn time(&self) -> UnixMillis {
         self.machine.meta.time
     }
@@ -74,6 +78,10 @@ impl<R: Rows> Keeper for Reading<'_, R> {
 
     fn work(&mut self) -> u64 {
         self.machine.work.take()
+    }
+
+    fn effort(&mut self) -> u64 {
+        self.machine.effort.take()
     }
 
     fn time(&self) -> UnixMillis {
@@ -134,6 +142,7 @@ impl Machine {
         // What only a leader knows is none of its business.
         let ahead = std::mem::take(&mut self.ahead);
         self.work.set(0);
+        self.effort.take();
         let answer = script::run(&prepared, eval, rights, &mut Writing { machine: self, rows });
         self.ahead = ahead;
         answer
@@ -156,6 +165,7 @@ impl Machine {
             _ => self.scripts.find(eval, self.budget.level())?,
         };
         self.work.set(0);
+        self.effort.take();
         script::run(&prepared, eval, rights, &mut Reading { machine: self, rows, now })
     }
 }

@@ -16,6 +16,8 @@ use bytes::Bytes;
 
 /// Bytes of nodes that RENAME to another bucket and COPY copy at most.
 const COPY_BYTES_MAX: u64 = 32 * 1024 * 1024;
+/// From this feature level on a larger one is refused with what to do instead.
+const WAY_OUT_LEVEL: u32 = 11;
 /// The longest value that OBJECT ENCODING calls `embstr`, bytes; as in Redis.
 const EMBSTR_BYTES_MAX: usize = 44;
 
@@ -125,7 +127,11 @@ impl Machine {
             return Ok(held);
         };
         if copy.trunk().bytes > COPY_BYTES_MAX {
-            let text = format!("collections of more than {COPY_BYTES_MAX} bytes are not copied");
+            let mut text =
+                format!("collections of more than {COPY_BYTES_MAX} bytes are not copied");
+            if self.budget.level() >= WAY_OUT_LEVEL {
+                text += "; RENAME takes any size if both names have the same {tag}";
+            }
             return Err(ReplyError::err(text).into());
         }
         let (tree, new) = (copy.trunk().id, self.trees.next());

@@ -84,7 +84,7 @@ impl Machine {
                 if !make_room(&mut next, &name, text, *policy) {
                     return Err(taken(format_args!("'{}'", name.escape_ascii())).into());
                 }
-                next.add(name.clone(), load(text, &script, grammar)?.0)?;
+                next.add(name.clone(), load(text, &script, self.budget.level())?.0)?;
                 reply = Reply::Bulk(name);
             }
             FunctionCommand::Restore(payload, policy) => {
@@ -157,7 +157,7 @@ fn restore(
         if new.by_name.contains_key(&name) || !make_room(libraries, &name, &text, policy) {
             return Err(taken(name.escape_ascii()));
         }
-        let (library, steps) = load(&text, &script, grammar_of(level))?;
+        let (library, steps) = load(&text, &script, level)?;
         all_steps += steps;
         if level >= ALL_STEPS_LEVEL && all_steps > RESTORE_STEPS_MAX {
             return Err(ReplyError::err(

@@ -7,6 +7,7 @@ use super::layout::{Held, begin_value, data_key, earlier};
 use super::marks::What;
 use super::notes::Presence;
 use super::state::Machine;
+use crate::effort::Cost;
 use crate::ids::{Bucket, Epoch};
 use crate::kv::command::Deadline;
 use crate::kv::hash::key_hash;
@@ -136,6 +137,7 @@ impl Machine {
         key_bytes: usize,
     ) -> Result<Slot, DamagedRow> {
         let held = rows.look(&row, Held::read).transpose()?;
+        self.effort.spend(Cost::Row(row.len() + held.as_ref().map_or(0, |held| held.value.len())));
         let stored = held.as_ref().map(Stored::of).transpose()?;
         let live = held.filter(|held| held.is_live(self.meta.time));
         let presence = match (&live, stored) {
@@ -261,6 +263,7 @@ impl Machine {
     fn write(&mut self, rows: &mut impl Rows, slot: Slot, stored: Stored, row: Vec<u8>) {
         self.account(rows, &slot, Some(stored));
         self.budget.wrote(slot.row.len() + row.len());
+        self.effort.spend(Cost::Row(row.len()));
         rows.put(slot.row, Bytes::from(row));
     }
 

@@ -18,6 +18,7 @@ use super::trees::{PER_ENTRY, PER_TICK, Trees};
 use super::watches::Watches;
 use crate::codec;
 use crate::controls::{Control, active};
+use crate::effort::Effort;
 use crate::ids::{Bucket, Epoch, GroupId, Index, NodeId};
 use crate::kv::command::Command;
 use crate::kv::entry::{EntryReader, Record};
@@ -133,6 +134,8 @@ pub struct Machine {
     pub(super) moment: Option<Moment>,
     /// Steps that the present command has cost besides its words and its reply, for scripts.
     pub(super) work: Cell<u64>,
+    /// What they have taken in time.
+    pub(super) effort: Effort,
 }
 
 const SESSION: &[u8] = b"session";
@@ -223,6 +226,7 @@ impl Machine {
             ahead: 0,
             moment: None,
             work: Cell::new(0),
+            effort: Effort::default(),
         }
     }
 
@@ -359,6 +363,12 @@ impl Machine {
     /// of.
     pub fn set_ahead(&mut self, millis: i64) {
         self.ahead = millis;
+    }
+
+    /// What [`Machine::set_ahead`] has said last.
+    #[must_use]
+    pub fn ahead(&self) -> i64 {
+        self.ahead
     }
 
     /// From now on this is noted of what happens to keys.

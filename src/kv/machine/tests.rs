@@ -8,6 +8,7 @@ mod expiry;
 mod fields;
 mod keyspace;
 mod levels;
+mod long;
 mod model;
 mod move_chaos;
 mod move_drive;

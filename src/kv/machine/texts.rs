@@ -8,6 +8,7 @@ use super::fault::{Answer, DamagedRow, Fault};
 use super::layout::{Held, Layout};
 use super::slot::Slot;
 use super::state::Machine;
+use crate::effort::Effort;
 use crate::ids::{Bucket, Epoch};
 use crate::kv::keys::{Collection, Kind, Text, length_of, overwrite};
 use crate::kv::reply::Reply;
@@ -21,11 +22,16 @@ pub(super) struct Stored<'a, R> {
     rows: &'a R,
     layout: Layout,
     home: (Bucket, Epoch),
+    effort: &'a Effort,
 }
 
 impl<R: Rows> Nodes for Stored<'_, R> {
     fn node(&self, tree: u64, number: u64) -> Option<Bytes> {
         self.rows.get(&self.layout.part(self.home.0, self.home.1, tree, number))
+    }
+
+    fn effort(&self) -> &Effort {
+        self.effort
     }
 }
 
@@ -42,9 +48,9 @@ pub(super) fn whole(held: &Held, nodes: &dyn Nodes) -> Result<Option<Bytes>, Fau
 
 impl Machine {
     /// The nodes of a bucket's trees.
-    pub(super) fn parts<'a, R: Rows>(&self, rows: &'a R, bucket: Bucket) -> Stored<'a, R> {
+    pub(super) fn parts<'a, R: Rows>(&'a self, rows: &'a R, bucket: Bucket) -> Stored<'a, R> {
         let epoch = self.buckets.get(bucket).unwrap_or_default().epoch;
-        Stored { rows, layout: self.layout, home: (bucket, epoch) }
+        Stored { rows, layout: self.layout, home: (bucket, epoch), effort: &self.effort }
     }
 
     /// A string as if it were kept whole.

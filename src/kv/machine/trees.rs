@@ -11,6 +11,7 @@ use super::marks::What;
 use super::state::Machine;
 use crate::codec;
 use crate::controls::{Control, active};
+use crate::effort::Cost;
 use crate::ids::Bucket;
 use crate::rows::Rows;
 use bytes::Bytes;
@@ -121,6 +122,7 @@ impl Machine {
     ) {
         let Some(state) = self.buckets.get(bucket) else { return };
         let row = self.layout.part(bucket, state.epoch, tree, node);
+        self.effort.spend(Cost::Row(value.as_ref().map_or(0, Bytes::len)));
         match value {
             Some(value) => {
                 if tree == LIST && row < self.trees.passed.listed {

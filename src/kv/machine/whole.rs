@@ -8,6 +8,7 @@ use super::marks::What;
 use super::state::Machine;
 use crate::chance::mixed;
 use crate::database::{self, DATABASES};
+use crate::effort::Cost;
 use crate::ids::Bucket;
 use crate::kv::command::ScanPage;
 use crate::kv::glob;
@@ -25,6 +26,8 @@ use std::ops::ControlFlow;
 const ROW_STEPS: u64 = 20;
 /// Rows that RANDOMKEY looks at until one has not expired.
 const RANDOM_LOOKS_MAX: usize = 1_000;
+/// From this feature level on a page passes over buckets that have keys of other databases only.
+const PASSING_LEVEL: u32 = 11;
 
 impl Machine {
     /// Refuses what concerns all keys if other groups have some.
@@ -121,14 +124,19 @@ impl Machine {
         let is_wanted = |key: &[u8], value: &[u8]| {
             let kind = page.kind.as_ref();
             kind.is_none_or(|kind| kind.eq_ignore_ascii_case(type_name(value).as_bytes()))
-                && pattern.is_none_or(|(_, glob)| glob::matches(glob, key))
+                && pattern.is_none_or(|(_, glob)| glob::matches_with(glob, key, &self.effort))
         };
         let count = usize::try_from(page.count).unwrap_or(PAGE_KEYS_MAX).clamp(1, PAGE_KEYS_MAX);
         let (mut from, mut from_hash) = split(page.cursor);
         let mut keys = Vec::new();
         let (mut looks, mut bytes) = (0, 0);
         let start = from;
-        while let Some(found) = self.buckets.next_filled(from, page.until) {
+        loop {
+            let found = self.buckets.next_filled(from, page.until);
+            let next = found.and_then(Result::ok).map_or(BUCKETS, |(bucket, _)| bucket.0);
+            // Those that are empty are passed over quickly.
+            self.effort.spend(Cost::Buckets(usize::from(next.saturating_sub(from.0)) / 8));
+            let Some(found) = found else { break };
             let (bucket, state) = match found {
                 Ok(found) => found,
                 // The page ends before a bucket of another group, and the next one is asked of that.
@@ -137,6 +145,11 @@ impl Machine {
             };
             if bucket != from {
                 from_hash = 0;
+            }
+            if self.budget.level() >= PASSING_LEVEL && self.keys_of(bucket, database) == 0 {
+                self.effort.spend(Cost::Buckets(2));
+                (from, from_hash) = (Bucket(bucket.0 + 1), 0);
+                continue;
             }
             if looks >= count || bytes >= PAGE_BYTES_MAX {
                 return Ok(scan_reply(cursor(bucket, from_hash), keys));
@@ -178,6 +191,8 @@ impl Machine {
             here
         });
         let Some(chosen) = chosen else { return Ok(Reply::Nil) };
+        // Those that have no keys of other databases are passed over quickly.
+        self.effort.spend(Cost::Buckets(chosen / 8 + self.databases.count_buckets()));
         // Mixed, so that the bucket does not give away the place within it. From there to its end, then
         // from its start, then the other buckets in turn: what has expired is passed over.
         let places = std::iter::once((chosen, mixed(random) >> (64 - HASH_BITS)))
@@ -213,6 +228,7 @@ impl Machine {
 
     /// Answers, encoded, whose keys were forgotten: all buckets that are served here, as ranges.
     pub(super) fn forget_all_keys(&mut self, rows: &mut impl Rows) -> Answer {
+        self.effort.spend(Cost::Buckets(BUCKETS.into()));
         self.change_watched(rows, None);
         self.bells.all_changed();
         if self.buckets.count_served() > 0 {

@@ -5,6 +5,7 @@ use super::offers::{REDIS, REDIS_OF_CALLS, REDIS_OF_FUNCTIONS};
 use super::registry::Registry;
 use super::values::Maker;
 use crate::chance::Chance;
+use crate::effort::Cost;
 use crate::kv::acl::Rights;
 use crate::kv::answer::{DamagedRow, Fault};
 use crate::kv::calls::{Call, End};
@@ -13,7 +14,7 @@ use crate::kv::eval::{Digest, Eval, Prepared, grammar_of};
 use crate::kv::parse::{self, ConnectionCommand, Parsed, ServerCommand, across, chosen};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::{Found, Name, Spec, flag, lacks_subcommand, lookup, lookup_subcommand};
-use crate::kv::{News, number};
+use crate::kv::{News, decimal, number};
 use crate::lua::{Grammar, Host, Library, Meter, Text, Trouble, Value};
 use bytes::Bytes;
 use std::cell::Cell;
@@ -25,6 +26,8 @@ const LEVEL_ALWAYS_KNOWN: u32 = 6;
 const REFUSALS_LEVEL: u32 = 8;
 /// From this one on a function that is called finds [`REDIS_OF_CALLS`].
 const CALLS_LEVEL: u32 = 9;
+/// From this one on INCRBYFLOAT adds as it does for clients.
+const RENEWED_LEVEL: u32 = 11;
 
 /// See the module's first lines.
 pub(super) struct Redis<'a> {
@@ -182,6 +185,9 @@ impl<'a> Redis<'a> {
 
     fn one(&mut self, mut command: Command) -> Result<Reply, ReplyError> {
         command.draw(&mut || self.chance.next());
+        if self.keeper.level() >= RENEWED_LEVEL {
+            command.renew(self.keeper.level());
+        }
         if let Some(rights) = self.rights {
             command = command.limited(rights);
         }
@@ -212,7 +218,17 @@ impl<'a> Redis<'a> {
         };
         maker.meter.step(20)?;
         maker.meter.walk(words.iter().map(Bytes::len).sum())?;
+        // Its amount is worked out while it is parsed.
+        if let [name, _, amount] = &words[..]
+            && name.eq_ignore_ascii_case(b"incrbyfloat")
+        {
+            maker.meter.spend(decimal::cost(amount));
+        }
         let reply = self.ask(&words, catches);
+        // An element of a reply is made twice: for the reply, and for Lua.
+        let elements = words.len() + 2 * reply.as_ref().map_or(0, Reply::elements);
+        maker.meter.spend(Cost::Elements(elements));
+        maker.meter.spend(Cost::Units(self.keeper.effort()));
         maker.meter.step(self.keeper.work())?;
         if let Some(row) = self.damage {
             return Err(row.into());

@@ -2,8 +2,8 @@
 
 use super::offers::{BARE_REDIS, REDIS_OF_FUNCTIONS};
 use super::registry::{Registry, check_name};
-use super::{FUNCTION_SOURCE, LIMITS, told};
-use crate::kv::eval::SCRIPT_BYTES_MAX;
+use super::{FUNCTION_SOURCE, LIMITS, at_level, told};
+use crate::kv::eval::{SCRIPT_BYTES_MAX, grammar_of};
 use crate::kv::functions::Library;
 use crate::kv::reply::ReplyError;
 use crate::lua::{Grammar, Host, Limits, Meter, Run, Script, Trouble, Value};
@@ -12,7 +12,8 @@ use std::rc::Rc;
 
 /// What a library may take to register its functions, which it does again before each call. Part of
 /// the replicated state machine.
-const LOAD_LIMITS: Limits = Limits { steps: LIMITS.steps / 20, ..LIMITS };
+const LOAD_LIMITS: Limits =
+    Limits { steps: LIMITS.steps / 20, effort: LIMITS.effort / 20, ..LIMITS };
 /// The same for all libraries of one dump.
 pub(in crate::kv) const RESTORE_STEPS_MAX: u64 = LIMITS.steps;
 /// Steps of a [`check`], besides one for each byte: a port must not spend long on a short request.
@@ -71,10 +72,11 @@ pub(in crate::kv) fn check(text: &[u8]) -> Result<(), ReplyError> {
 pub(in crate::kv) fn load(
     text: &Bytes,
     script: &Script,
-    grammar: Grammar,
+    level: u32,
 ) -> Result<(Library, u64), ReplyError> {
-    let mut loading = Loading { grammar, ..Loading::default() };
-    let run = Run { name: FUNCTION_SOURCE, lists: &[], seed: 0, limits: LOAD_LIMITS };
+    let mut loading = Loading { grammar: grammar_of(level), ..Loading::default() };
+    let run =
+        Run { name: FUNCTION_SOURCE, lists: &[], seed: 0, limits: at_level(LOAD_LIMITS, level) };
     let trouble = script.run(&mut loading, &run, |result| match result.err()? {
         Trouble::Excess(excess) => Some(format!("ERR FUNCTION LOAD timeout: {excess}")),
         trouble => Some(told(trouble).0),
@@ -139,6 +141,9 @@ mod tests {
     fn what_a_port_refuses_still_loads_from_a_log() {
         let text = Bytes::from("#!lua name=l\nredis.register_function('f', math.floor)");
         assert!(check(&text).is_err());
-        assert!(load(&text, &compile(&text, Grammar::Wide).unwrap().1, Grammar::Wide).is_ok());
+        assert!(
+            load(&text, &compile(&text, Grammar::Wide).unwrap().1, crate::shard::LEVEL_NEWEST)
+                .is_ok()
+        );
     }
 }

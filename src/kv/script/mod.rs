@@ -18,9 +18,12 @@ use crate::time::UnixMillis;
 use host::Redis;
 use values::Shown;
 
-/// What a script may take. These numbers are part of the replicated state machine. So many steps take a
-/// fifth of a second, for which all groups of a node wait.
-const LIMITS: Limits = Limits { steps: 20_000_000, bytes: 64 * 1024 * 1024 };
+/// What a script may take. These numbers are part of the replicated state machine. So many steps take a fifth of a
+/// second if they are plain ones, and so much effort about three seconds; a client waits ten for its answer. The
+/// groups of an apply thread wait meanwhile.
+const LIMITS: Limits = Limits { steps: 20_000_000, effort: 300_000_000, bytes: 64 * 1024 * 1024 };
+/// The first feature level at which effort has a limit.
+const EFFORT_LEVEL: u32 = 11;
 
 /// The first feature level with [`Reply::BigNumber`].
 const BIG_NUMBERS_LEVEL: u32 = 8;
@@ -37,6 +40,8 @@ pub(in crate::kv) trait Keeper {
     fn note(&self, call: &Call<'_>);
     /// Steps that commands have cost since this was asked last, besides words and replies.
     fn work(&mut self) -> u64;
+    /// The same in units of [`crate::effort`].
+    fn effort(&mut self) -> u64;
     /// The time, which stands still meanwhile.
     fn time(&self) -> UnixMillis;
     /// Bytes that the script's reply may have.
@@ -56,6 +61,7 @@ pub(in crate::kv) fn run(
     let room = keeper.room();
     // Only an entry tells what the node that asked can read.
     let has_big_numbers = !eval.is_read_only && keeper.level() >= BIG_NUMBERS_LEVEL;
+    let limits = at_level(LIMITS, keeper.level());
     let mut redis = Redis::new(keeper, prepared, eval, rights);
     let is_function = prepared.function.is_some();
     let keys: Vec<_> = eval.keys.iter().map(database::shown).collect();
@@ -63,7 +69,7 @@ pub(in crate::kv) fn run(
         name: if is_function { FUNCTION_SOURCE } else { SCRIPT_SOURCE },
         lists: &[("KEYS", &keys), ("ARGV", &eval.arguments)],
         seed: eval.random,
-        limits: LIMITS,
+        limits,
     };
     let speaks_resp3 = redis.speaks_resp3.clone();
     let answer = prepared.script.run(&mut redis, &run, |result| match result {
@@ -79,6 +85,11 @@ pub(in crate::kv) fn run(
     let reply = answer.unwrap_or_else(Reply::from);
     let has_news = !redis.news.is_empty();
     Ok(if has_news { Reply::Published(redis.news, Box::new(reply)) } else { reply })
+}
+
+/// These limits as the entries of a feature level have them.
+fn at_level(limits: Limits, level: u32) -> Limits {
+    if level >= EFFORT_LEVEL { limits } else { Limits { effort: u64::MAX, ..limits } }
 }
 
 /// The text of an error, and its line.

@@ -1,6 +1,7 @@
 //! What is known of a command besides how it works: the words in which the tables of this folder are
 //! written. They are the words of Redis's `COMMAND` reply, which clients read to route keys.
 
+use crate::kv::flow::{ALL_READS_LEVEL, LISTS_LEVEL};
 use crate::kv::keys::Run;
 use crate::kv::number;
 use bytes::Bytes;
@@ -58,8 +59,8 @@ pub struct Spec {
     pub(in crate::kv) run: Option<Run>,
     /// From which feature level on the nodes know it, if it travels so.
     pub(in crate::kv) level: u32,
-    /// Its reply is one list, gathered at once, and may be of any size.
-    pub flows: bool,
+    /// From which feature level on it asks for a short reply first, since the whole may take long.
+    pub(in crate::kv) brief_level: Option<u32>,
 }
 
 /// Where keys stand among the arguments; the name is argument 0.
@@ -202,7 +203,7 @@ impl Spec {
             subcommands: &[],
             run: None,
             level: 3,
-            flows: false,
+            brief_level: None,
         }
     }
 
@@ -220,9 +221,14 @@ impl Spec {
         Self { level, ..self }
     }
 
-    /// Its reply may be of any size: see [`crate::kv::flow`].
+    /// Its reply is often a long one: see [`crate::kv::flow`].
     pub(in crate::kv) const fn flows(self) -> Self {
-        Self { flows: true, ..self }
+        Self { brief_level: Some(LISTS_LEVEL), ..self }
+    }
+
+    /// The same of one whose long replies older clusters cannot tell.
+    pub(in crate::kv) const fn flows_lately(self) -> Self {
+        Self { brief_level: Some(ALL_READS_LEVEL), ..self }
     }
 
     pub(in crate::kv) const fn keys(self, keys: &'static [KeySpec]) -> Self {

@@ -1,11 +1,12 @@
 //! Changes of a tree: down to the leaf, and back up through what that does to the nodes above it.
 
 use super::page::{
-    BEGIN, Cut, INNER, LEAF, Page, Piece, cell, cells, has_several, pieces, put_child,
+    BEGIN, Cut, INNER, LEAF, Page, Piece, cell, cells, has_several, pieces, put_child, search_cost,
 };
 use super::search::{Seek, child_at, child_of, place};
 use super::{LONE_BYTES_MAX, NODE_BYTES_MAX, NODE_BYTES_MIN, Nodes, Tree, Trunk};
 use crate::controls::{Control, active};
+use crate::effort::Cost;
 use crate::kv::answer::{DamagedRow, Fault};
 use bytes::Bytes;
 
@@ -163,6 +164,11 @@ impl Work<'_, '_> {
     }
 
     fn change_leaf(&mut self, page: &mut Page, count: u64, seek: Seek<'_>, edges: Edges) -> i64 {
+        self.nodes.effort().spend(Cost::Touch);
+        // An end is found at once.
+        if !matches!(seek, Seek::Rank(rank) if rank == 0 || rank >= count) {
+            self.nodes.effort().spend(search_cost(page));
+        }
         let (at, _, met) = place(page, seek, count);
         self.met = met;
         let here = if met { cell(page, at) } else { None };
@@ -207,6 +213,7 @@ impl Work<'_, '_> {
                     (end, gone) = (cell.end, gone + 1);
                 }
                 drop(taken);
+                self.nodes.effort().spend(Cost::Elements(gone as usize));
                 page.edit().drain(at..end);
                 -gone
             }

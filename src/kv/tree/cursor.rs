@@ -1,7 +1,8 @@
 //! A walk through a tree that pauses while other keys are looked at. Each node is read once.
 
-use super::page::{BEGIN, LEAF, Seen, cell};
+use super::page::{BEGIN, LEAF, Seen, cell, cells};
 use super::{Element, Reader};
+use crate::effort::Cost;
 use crate::kv::answer::Fault;
 
 /// See the module's first lines. The tree stays as it is meanwhile.
@@ -30,6 +31,9 @@ impl Cursor {
         }
         while let Some((page, at)) = self.path.last_mut() {
             if page.first() == Some(&LEAF) {
+                let effort = reader.nodes.effort();
+                effort.spend(Cost::Look(page.len()));
+                effort.spend(Cost::Elements(cells(page, BEGIN).count()));
                 return Ok(true);
             }
             let Some(child) = cell(page, *at) else {

@@ -20,10 +20,11 @@ mod tests;
 mod trunk;
 
 use super::answer::{DamagedRow, Fault};
+use crate::effort::Cost;
 use bytes::Bytes;
 pub(in crate::kv) use change::Writer;
 pub(in crate::kv) use cursor::Cursor;
-use page::{BEGIN, Cell, LEAF, Page, Seen, cell, cells};
+use page::{BEGIN, Cell, LEAF, Page, Seen, cell, cells, search_cost};
 pub(in crate::kv) use page::{number, put_number, put_text, text};
 use search::{Seek, child_of, counted_child_of, place};
 pub(in crate::kv) use trunk::{Nodes, Trunk};
@@ -122,6 +123,7 @@ impl<'a> Reader<'a> {
             let next = child_of(&page, key).ok_or(DamagedRow("collections"))?.number;
             page = self.trunk.look(self.nodes, next)?;
         }
+        self.nodes.effort().spend(search_cost(&page));
         let (at, _, found) = place(&page, Seek::Key(key), 0);
         Ok(if found { cell(&page, at).map(|cell| page.part(cell.value)) } else { None })
     }
@@ -134,6 +136,7 @@ impl<'a> Reader<'a> {
             before += rank;
             page = self.trunk.look(self.nodes, cell.number)?;
         }
+        self.nodes.effort().spend(search_cost(&page));
         let (_, rank, found) = place(&page, Seek::Key(key), 0);
         Ok((before + rank, found))
     }
@@ -160,8 +163,11 @@ impl<'a> Reader<'a> {
         each: &mut dyn FnMut(Element<'_>) -> bool,
     ) -> Result<bool, Fault> {
         let is_leaf = page.first() == Some(&LEAF);
+        let effort = self.nodes.effort();
+        effort.spend(search_cost(page));
         let mut visit = |cell: Cell<'_>, from: Option<u64>| {
             if is_leaf {
+                effort.spend(Cost::Look(cell.end - cell.start));
                 return Ok(each(Element { page, key: cell.key, value: cell.value }));
             }
             self.visit(&self.trunk.look(self.nodes, cell.number)?, from, back, each)

@@ -7,6 +7,7 @@
 //! Numbers and lengths are varints. An inner key is the shortest that tells a child's elements from
 //! those before them; that of the first child does not count. Elements of a list have no keys.
 
+use crate::effort::Cost;
 use bytes::Bytes;
 use std::ops::{Deref, Range};
 
@@ -249,6 +250,11 @@ pub(super) fn cells(page: &[u8], from: usize) -> impl Iterator<Item = Cell<'_>> 
 /// Whether it has more than one cell.
 pub(super) fn has_several(page: &[u8]) -> bool {
     cell(page, BEGIN).is_some_and(|first| first.end < page.len())
+}
+
+/// What it takes to find a place in it.
+pub(super) fn search_cost(page: &[u8]) -> Cost {
+    Cost::Search(if has_several(page) { page.len() } else { 0 })
 }
 
 /// Where a node that is too large is cut.

@@ -2,16 +2,21 @@
 
 use super::change::Writer;
 use super::*;
+use crate::effort::Effort;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
 /// Stored nodes.
 #[derive(Default)]
-struct Store(BTreeMap<u64, Bytes>);
+struct Store(BTreeMap<u64, Bytes>, Effort);
 
 impl Nodes for Store {
     fn node(&self, _: u64, number: u64) -> Option<Bytes> {
         self.0.get(&number).cloned()
+    }
+
+    fn effort(&self) -> &Effort {
+        &self.1
     }
 }
 

@@ -2,6 +2,7 @@
 //! key is written.
 
 use super::page::{Page, Seen, put_number};
+use crate::effort::{Cost, Effort};
 use crate::kv::answer::{DamagedRow, Fault};
 use bytes::Bytes;
 use foldhash::fast::FixedState;
@@ -14,6 +15,9 @@ type Changed = IndexMap<u64, Option<Vec<u8>>, FixedState>;
 pub(in crate::kv) trait Nodes {
     /// A node as it was stored; `None` if there is none.
     fn node(&self, tree: u64, number: u64) -> Option<Bytes>;
+
+    /// Where the work on them counts.
+    fn effort(&self) -> &Effort;
 }
 
 /// See the module's first lines.
@@ -97,5 +101,6 @@ impl Trunk {
 
 fn stored(nodes: &dyn Nodes, tree: u64, number: u64) -> Result<Bytes, Fault> {
     let page = nodes.node(tree, number);
+    nodes.effort().spend(Cost::Row(page.as_ref().map_or(0, Bytes::len)));
     page.filter(|page| !page.is_empty()).ok_or_else(|| DamagedRow("collections").into())
 }

@@ -1,10 +1,10 @@
-//! What several sets have together, found one by one: it takes no memory, however large they are.
+//! What several sets have together, found one by one: a node of each is in memory, however large they are.
 
-use super::walk::{Walk, check_walk, is_walked};
+use super::walk::{MERGING_LEVEL, WALKED_MAX, WALKED_TIMES, Walk, check_walk, is_walked};
 use crate::kv::answer::Fault;
 use crate::kv::keys::{Keys, Kind};
 use bytes::Bytes;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Members that are found before something is done with them, and their bytes.
 const SOME: usize = 256;
@@ -21,12 +21,12 @@ pub(super) enum Combine {
 /// The members that are asked for, as they stand in their trees: by their hashes.
 pub(super) struct Combined<'a> {
     how: Combine,
-    /// Those that are gone through: all of a union, the smallest of an intersection; of a difference the first, and
-    /// others that are no larger.
+    /// Those that are gone through: all of a union; of an intersection the smallest, and others that are not much
+    /// larger; of a difference the first, and others that are no larger.
     walks: Vec<Walk<'a>>,
     /// The others, which are asked for each member.
     asked: Vec<&'a Bytes>,
-    /// The next members of a union, or of those that are taken from the first, and whose they are.
+    /// The next members of a union, or of all but the first, and whose they are.
     next: BTreeMap<Bytes, Vec<usize>>,
 }
 
@@ -37,9 +37,15 @@ impl<'a> Combined<'a> {
         how: Combine,
     ) -> Result<Self, Fault> {
         let mut sizes = Vec::with_capacity(names.len());
-        for name in names {
-            let set = keys.open(name)?.0.find(Kind::Set)?;
-            sizes.push((set.map_or((0, 0), |set| (set.len(), set.bytes())), name));
+        let mut seen = BTreeSet::new();
+        for (at, name) in names.iter().enumerate() {
+            let (entry, ground) = keys.open(name)?;
+            let size = entry.find(Kind::Set)?.map_or((0, 0), |set| (set.len(), set.bytes()));
+            // To name a set again changes nothing, unless it is taken from itself.
+            let is_new = how == Combine::Diff && at == 0 || seen.insert(name);
+            if is_new || ground.level() < MERGING_LEVEL {
+                sizes.push((size, name));
+            }
         }
         if how == Combine::Inter {
             sizes.sort_by_key(|((length, _), _)| *length);
@@ -47,13 +53,21 @@ impl<'a> Combined<'a> {
         let mut combined =
             Self { how, walks: Vec::new(), asked: Vec::new(), next: BTreeMap::new() };
         if how == Combine::Union {
-            combined.walks.extend(names.iter().map(Walk::new));
+            combined.walks.extend(sizes.iter().map(|(_, name)| Walk::new(name)));
         } else if let [((_, first_bytes), first), others @ ..] = &sizes[..] {
             let ground = keys.open(first)?.1;
             check_walk(ground, *first_bytes)?;
             combined.walks.push(Walk::new(first));
             for ((_, bytes), name) in others {
-                if how == Combine::Diff && is_walked(ground, *bytes, *first_bytes) {
+                let is_walked = match how {
+                    Combine::Diff => is_walked(ground, *bytes, *first_bytes),
+                    _ => {
+                        ground.level() >= MERGING_LEVEL
+                            && *bytes <= first_bytes * WALKED_TIMES
+                            && combined.walks.len() < WALKED_MAX
+                    }
+                };
+                if is_walked {
                     combined.walks.push(Walk::new(name));
                 } else {
                     combined.asked.push(name);
@@ -88,12 +102,13 @@ impl<'a> Combined<'a> {
         Ok(Some(member))
     }
 
-    /// Passes over those that wait before this one; whether it is the next then.
-    fn meets(&mut self, member: &Bytes, keys: &mut dyn Keys) -> Result<bool, Fault> {
+    /// Passes over those that wait before this one; in how many sets it is the next then.
+    fn meets(&mut self, member: &Bytes, keys: &mut dyn Keys) -> Result<usize, Fault> {
         while self.next.first_key_value().is_some_and(|(next, _)| next < member) {
             self.pop(keys)?;
         }
-        Ok(self.next.first_key_value().is_some_and(|(next, _)| next == member))
+        let next = self.next.first_key_value().filter(|(next, _)| *next == member);
+        Ok(next.map_or(0, |(_, owners)| owners.len()))
     }
 
     pub(super) fn next(&mut self, keys: &mut dyn Keys) -> Result<Option<Bytes>, Fault> {
@@ -102,7 +117,7 @@ impl<'a> Combined<'a> {
         }
         let wants = self.how == Combine::Inter;
         'members: while let Some(member) = self.next_of(0, keys)? {
-            if self.meets(&member, keys)? {
+            if self.meets(&member, keys)? != if wants { self.walks.len() - 1 } else { 0 } {
                 continue;
             }
             for name in &self.asked {

@@ -1,14 +1,13 @@
 //! What the families share: words as numbers and options, and the order of elements by their hash.
 
-use crate::chance::Chance;
 use crate::kv::answer::{Answer, Fault};
+use crate::kv::flow::Shape;
 use crate::kv::hash::HASH_BITS;
 use crate::kv::keys::{Collection, Gathered, Ground, Keys, Kind};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::tree::{Element, Reader};
 use crate::kv::{glob, number};
 use bytes::Bytes;
-use std::collections::BTreeSet;
 
 /// Bytes of the hash in front of an element.
 pub(super) const HASH_BYTES: usize = HASH_BITS as usize / 8;
@@ -112,12 +111,6 @@ pub(super) fn look(
     }
 }
 
-/// Every two of them.
-pub(super) fn paired(items: Vec<Reply>) -> Vec<(Reply, Reply)> {
-    let mut items = items.into_iter();
-    std::iter::from_fn(|| Some((items.next()?, items.next()?))).collect()
-}
-
 /// The keys of a command that says how many there are, and the words behind them.
 pub(super) fn counted(
     words: &[Bytes],
@@ -181,8 +174,8 @@ impl Scan {
     }
 
     /// Whether an element of this name is asked for.
-    pub(super) fn fits(&self, name: &[u8]) -> bool {
-        self.pattern.as_ref().is_none_or(|glob| glob::matches(glob, name))
+    pub(super) fn fits(&self, ground: &dyn Ground, name: &[u8]) -> bool {
+        self.pattern.as_ref().is_none_or(|glob| glob::matches_with(glob, name, ground.effort()))
     }
 
     /// The next elements of a tree that is ordered by hash, and where to go on. The cursor is the hash of the
@@ -208,82 +201,9 @@ impl Scan {
                 }
                 (last, looks) = (Some(hash), looks + 1);
                 let name = element.key.get(HASH_BYTES..).unwrap_or_default();
-                !self.fits(name) || show(&element).into_iter().all(|part| found.push(part))
+                !self.fits(ground, name) || show(&element).into_iter().all(|part| found.push(part))
             })?;
         }
-        Ok(Reply::Array(vec![Reply::text(next.to_string()), Reply::Array(found.finish()?)]))
-    }
-}
-
-/// So many different places below this limit, in order.
-pub(super) fn drawn(chance: &mut Chance, count: u64, limit: u64) -> Vec<u64> {
-    // Floyd's sample: one draw for each.
-    let mut chosen = BTreeSet::new();
-    for top in limit.saturating_sub(count)..limit {
-        let place = chance.below(top + 1);
-        if !chosen.insert(place) {
-            chosen.insert(top);
-        }
-    }
-    chosen.into_iter().collect()
-}
-
-/// How many elements HRANDFIELD and its kin are asked for.
-pub(super) enum Sample {
-    One,
-    Different(u64),
-    /// The same one may come again.
-    Any(u64),
-}
-
-/// At most so many are drawn if they may repeat, so that one small command cannot ask for everything.
-const SAMPLE_MAX: i64 = i64::MAX / 2;
-
-impl Sample {
-    pub(super) fn parse(word: Option<&Bytes>) -> Result<Self, Fault> {
-        let Some(word) = word else { return Ok(Self::One) };
-        match integer(word)? {
-            count if !(-SAMPLE_MAX..=SAMPLE_MAX).contains(&count) => {
-                Err(ReplyError::err("value is out of range").into())
-            }
-            count @ 0.. => Ok(Self::Different(count.cast_unsigned())),
-            count => Ok(Self::Any(count.unsigned_abs())),
-        }
-    }
-
-    /// The elements, each shown as some replies.
-    pub(super) fn draw(
-        &self,
-        ground: &dyn Ground,
-        elements: Reader<'_>,
-        random: u64,
-        show: &dyn Fn(&Element<'_>) -> Reply,
-    ) -> Result<Vec<Reply>, Fault> {
-        let (mut chance, length) = (Chance::seeded(random), elements.len());
-        let mut found = Gathered::new(ground);
-        let (places, count) = match *self {
-            Self::One => (vec![chance.below(length)], 1),
-            Self::Different(count) if count >= length => {
-                elements.walk(0, false, &mut |element| found.push(show(&element)))?;
-                return found.finish();
-            }
-            Self::Different(count) => (drawn(&mut chance, count, length), count),
-            Self::Any(count) => (Vec::new(), count),
-        };
-        for at in 0..count {
-            let place = match places.get(usize::try_from(at).unwrap_or(usize::MAX)) {
-                Some(place) => *place,
-                None => chance.below(length),
-            };
-            let mut has_room = true;
-            elements.walk(place, false, &mut |element| {
-                has_room = found.push(show(&element));
-                false
-            })?;
-            if !has_room {
-                break;
-            }
-        }
-        found.finish()
+        Ok(Reply::Array(vec![Reply::text(next.to_string()), found.reply(Shape::Array)?]))
     }
 }

@@ -1,11 +1,16 @@
 //! What several sorted sets have together. Sets count as such whose members all have the score 1.
 
-use super::arguments::{HASH_BYTES, count, hashed, integer, is, natural, paired, syntax};
+use super::arguments::{HASH_BYTES, count, hashed, integer, is, natural, syntax};
+use super::merged::Merged;
+use super::passes::Passes;
 use super::ranges::store;
 use super::scores::{SCORE_BYTES, Scored, Scores, order, scored, shown};
-use super::walk::{THRIFTY_LEVEL, Walk, check_walk, is_walked, kept_max};
+use super::walk::{
+    MERGING_LEVEL, THRIFTY_LEVEL, WALKED_MAX, WALKED_TIMES, Walk, check_walk, is_walked, kept_max,
+};
 use crate::kv::answer::{Answer, Fault};
-use crate::kv::keys::{Collection, Entry, Gathered, Keys, Kind, Value};
+use crate::kv::flow::{Head, Shape};
+use crate::kv::keys::{Collection, Entry, Gathered, Heap, Keys, Kind, Value};
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::tree::Element;
@@ -214,6 +219,17 @@ fn difference(keys: &mut dyn Keys, first: &Bytes, others: &[Bytes]) -> Result<Ve
 /// The members that are asked for, in the order of their scores.
 fn combine(keys: &mut dyn Keys, wanted: &Wanted<'_>, how: Combine) -> Result<Vec<Scored>, Fault> {
     let mut found = match how {
+        Combine::Union | Combine::Inter
+            if keys.open(&wanted.names[0])?.1.level() >= MERGING_LEVEL =>
+        {
+            // They are no more than the sets hold, of which too much is refused.
+            let mut found = Vec::new();
+            each_combined(keys, wanted, how, |one| {
+                found.push(one);
+                true
+            })?;
+            found
+        }
         Combine::Union => united(keys, wanted)?,
         Combine::Inter => {
             let mut lengths = Vec::with_capacity(wanted.names.len());
@@ -238,16 +254,109 @@ fn combine(keys: &mut dyn Keys, wanted: &Wanted<'_>, how: Combine) -> Result<Vec
     Ok(found)
 }
 
+/// Hands over the members that are asked for in any order, until `each` answers `false`.
+fn each_combined(
+    keys: &mut dyn Keys,
+    wanted: &Wanted<'_>,
+    how: Combine,
+    mut each: impl FnMut(Scored) -> bool,
+) -> Result<(), Fault> {
+    let mut sizes = Vec::with_capacity(wanted.names.len());
+    for name in wanted.names {
+        sizes.push(members_of(keys.open(name)?.0)?.map_or(0, Collection::bytes));
+    }
+    // Of the sets from which members may come.
+    let bytes = match how {
+        Combine::Union => sizes.iter().sum(),
+        Combine::Inter => sizes.iter().copied().min().unwrap_or(0),
+        Combine::Diff => sizes[0],
+    };
+    check_walk(keys.open(&wanted.names[0])?.1, bytes)?;
+    let mut left = if how == Combine::Inter { WALKED_MAX } else { usize::MAX };
+    let (walked, asked): (Vec<_>, Vec<_>) = wanted.names.iter().enumerate().partition(|(at, _)| {
+        let is_walked = left > 0 && sizes[*at] <= bytes.saturating_mul(WALKED_TIMES);
+        left -= usize::from(is_walked);
+        is_walked
+    });
+    let (mut merged, mut scores) = (Merged::new(keys, walked.iter().copied())?, Vec::new());
+    while let Some(member) = merged.next(keys, &mut scores)? {
+        let is_wanted = |scores: &[(usize, f64)], sets| match how {
+            Combine::Union => true,
+            Combine::Inter => scores.len() == sets,
+            Combine::Diff => matches!(scores, [(0, _)]),
+        };
+        let mut sets = walked.len();
+        for (at, name) in &asked {
+            if !is_wanted(&scores, sets) {
+                break;
+            }
+            scores.extend(score_in(keys, name, &member)?.map(|score| (*at, score)));
+            sets += 1;
+        }
+        if !is_wanted(&scores, sets) {
+            continue;
+        }
+        // Sums depend on their order.
+        scores.sort_unstable_by_key(|(at, _)| *at);
+        let add =
+            |sum, (at, score): &(usize, f64)| Some(wanted.sum(sum, score * wanted.weights[*at]));
+        if !each((member, scores.iter().fold(None, add).unwrap_or_default())) {
+            break;
+        }
+    }
+    Ok(())
+}
+
+/// How many members are asked for, up to the limit.
+fn count_combined(keys: &mut dyn Keys, wanted: &Wanted<'_>, how: Combine) -> Result<u64, Fault> {
+    let mut found = 0;
+    each_combined(keys, wanted, how, |_| {
+        found += 1;
+        found != wanted.limit
+    })?;
+    Ok(found)
+}
+
 fn show(keys: &mut dyn Keys, words: &[Bytes], how: Combine) -> Answer {
     let wanted = Wanted::parse(keys, &words[1..], &words[0], how)?;
-    let found = combine(keys, &wanted, how)?;
-    let mut gathered = Gathered::new(keys.open(&wanted.names[0])?.1);
-    found.into_iter().all(|one| {
+    let (shape, width) = if wanted.with_scores { (Shape::Pairs, 2) } else { (Shape::Array, 1) };
+    let push = |gathered: &mut Gathered<'_>, one| {
         let (member, score) = shown(one);
         gathered.push(member) && (!wanted.with_scores || gathered.push(score))
-    });
-    let found = gathered.finish()?;
-    Ok(if wanted.with_scores { Reply::Pairs(paired(found)) } else { Reply::Array(found) })
+    };
+    let first = &wanted.names[0];
+    let outlet = keys.open(first)?.1.outlet();
+    let mut heap = Heap::default();
+    match outlet.map(|outlet| (outlet.only_counts(), outlet.hearer().room())) {
+        None => {
+            let found = combine(keys, &wanted, how)?;
+            let mut gathered = Gathered::new(keys.open(first)?.1);
+            found.into_iter().all(|one| push(&mut gathered, one));
+            return gathered.reply(shape);
+        }
+        Some((true, _)) => {
+            let elements = count_combined(keys, &wanted, how)? * width;
+            if elements > 0 {
+                return Ok(Reply::Begins(Head { shape, elements }));
+            }
+        }
+        Some((false, room)) => {
+            let (mut passes, mut is_wanted) = (Passes::new(room, (0, usize::MAX)), true);
+            while is_wanted && passes.goes_on() {
+                each_combined(keys, &wanted, how, |(member, score)| {
+                    let bytes = member.len();
+                    passes.offer((order(score), member, score.to_bits()), bytes);
+                    true
+                })?;
+                let mut gathered = Gathered::go_on(keys.open(first)?.1, heap);
+                let mut next =
+                    passes.take().map(|(_, member, bits)| (member, f64::from_bits(bits)));
+                is_wanted = next.all(|one| push(&mut gathered, one));
+                heap = gathered.pause();
+            }
+        }
+    }
+    Gathered::go_on(keys.open(first)?.1, heap).reply(shape)
 }
 
 fn keep(keys: &mut dyn Keys, words: &[Bytes], how: Combine, event: &'static str) -> Answer {
@@ -273,6 +382,9 @@ pub(super) fn zdiff(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
 
 pub(super) fn zintercard(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let wanted = Wanted::parse(keys, &words[1..], &words[0], Combine::Inter)?;
+    if keys.open(&wanted.names[0])?.1.level() >= MERGING_LEVEL {
+        return count_combined(keys, &wanted, Combine::Inter).map(count);
+    }
     let found = combine(keys, &wanted, Combine::Inter)?.len() as u64;
     Ok(count(if wanted.limit == 0 { found } else { found.min(wanted.limit) }))
 }

@@ -8,14 +8,17 @@ use super::streams::{Restored, dump_stream};
 use super::walk::kept_max;
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
+use crate::kv::flow::{Head, Shape};
 use crate::kv::keys::{Entry, Fields, Ground, Keys, Kind, Text, Value, fields_of};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
-use crate::rdb::{self, Part, RdbError};
+use crate::rdb::{self, Part, RdbError, Seal};
 use crate::time::UnixMillis;
 use bytes::Bytes;
 use flag::{DENYOOM, READONLY, WRITE};
 
+/// A long dump leaves in parts of about so many bytes.
+const PART_BYTES: usize = 64 * 1024;
 /// From this feature level on all nodes know these commands.
 const LEVEL: u32 = 6;
 
@@ -105,7 +108,16 @@ fn dump(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let (entry, ground) = keys.open(&words[1])?;
     let Some(value) = entry.value() else { return Ok(Reply::Nil) };
     let (mut value, kind, room) = (value.clone(), kind_of(value), ground.room());
-    let mut pass = |bytes: &mut Vec<u8>| bytes.len() <= room;
+    let (mut seal, mut told) = (Seal::default(), 0);
+    let mut pass = |bytes: &mut Vec<u8>| match ground.outlet() {
+        None => bytes.len() <= room,
+        Some(_) if bytes.len() < PART_BYTES => true,
+        Some(outlet) => {
+            seal.covers(bytes);
+            told += bytes.len();
+            outlet.take(Reply::Bulk(std::mem::take(bytes).into()))
+        }
+    };
     let mut out = Out::new(&mut pass);
     out.ahead = ground.time().0.wrapping_sub(ground.by_clocks(ground.time())).cast_signed();
     out.writer.bytes.push(rdb::byte_of(kind));
@@ -113,7 +125,12 @@ fn dump(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     if !out.goes_on() {
         return Err(ReplyError::reply_too_large().into());
     }
-    Ok(Reply::Bulk(rdb::sealed(out.writer.bytes, rdb::version_of(kind)).into()))
+    let last = out.writer.bytes;
+    let last = seal.end(last, rdb::version_of(kind));
+    let Some(outlet) = ground.outlet() else { return Ok(Reply::Bulk(last.into())) };
+    let elements = (told + last.len()) as u64;
+    outlet.take(Reply::Bulk(last.into()));
+    Ok(Reply::Begins(Head { shape: Shape::Text, elements }))
 }
 
 /// How a key is to be restored.

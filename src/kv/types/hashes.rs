@@ -1,13 +1,13 @@
 //! Hashes: fields with values.
 
-use super::arguments::{
-    HASH_BYTES, Sample, Scan, arity, count, hashed, integer, is, paired, syntax,
-};
+use super::arguments::{HASH_BYTES, Scan, arity, count, hashed, integer, is, syntax};
+use super::samples::Sample;
 use crate::chance::Chance;
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::decimal;
 use crate::kv::events::Class;
-use crate::kv::keys::{Fields, Gathered, Ground, Keys, Kind, Run, fields_of};
+use crate::kv::flow::Shape;
+use crate::kv::keys::{Collection, Fields, Gathered, Ground, Keys, Kind, Run, fields_of};
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
@@ -50,7 +50,7 @@ pub(in crate::kv) const COMMANDS: &[Spec] = &[
         .costs("O(N) for N fields"),
     hash("hmset", -4, WRITE | DENYOOM | FAST, hmset).keys(UPDATE).since("2.0.0", "Writes fields.")
         .costs("O(N) for N fields").replaced("4.0.0", "`HSET` with multiple field-value pairs"),
-    hash("hrandfield", -2, READONLY, hrandfield).keys(READ).since("6.2.0", "Some fields by chance.")
+    hash("hrandfield", -2, READONLY, hrandfield).keys(READ).flows_lately().since("6.2.0", "Some fields by chance.")
         .costs("O(N) for N fields asked for").tips(CHANGING),
     hash("hscan", -3, READONLY, hscan).keys(READ).since("2.8.0", "Goes through the fields in steps.")
         .costs("O(N) for N fields of a step").tips(CHANGING),
@@ -117,7 +117,7 @@ fn hmget(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
                 break;
             }
         }
-        Ok(Reply::Array(found.finish()?))
+        found.reply(Shape::Array)
     })
 }
 
@@ -125,7 +125,7 @@ fn list(keys: &mut dyn Keys, words: &[Bytes], show: fn(&Element<'_>) -> Reply) -
     look(keys, &words[1], Reply::Array(Vec::new()), |hash, ground| {
         let mut found = Gathered::new(ground);
         hash.walk(&mut |element| found.push(show(&element)))?;
-        Ok(Reply::Array(found.finish()?))
+        found.reply(Shape::Array)
     })
 }
 
@@ -141,7 +141,7 @@ fn hgetall(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     look(keys, &words[1], Reply::Map(Vec::new()), |hash, ground| {
         let mut found = Gathered::new(ground);
         hash.walk(&mut |element| found.push(field_of(&element)) && found.push(value_of(&element)))?;
-        Ok(Reply::Map(paired(found.finish()?)))
+        found.reply(Shape::Map)
     })
 }
 
@@ -177,6 +177,11 @@ fn hrandfield(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         if hash.len()? == 0 {
             return Ok(none);
         }
+        if sample.flows(ground) {
+            let show = |element: &Element<'_>| (field_of(element), value_of(element));
+            let shown = unhidden(hash, ground)?;
+            return sample.flow(ground, shown.reader(ground), (random, with_values), &show);
+        }
         if with_values {
             let both =
                 |element: &Element<'_>| Reply::Pairs(vec![(field_of(element), value_of(element))]);
@@ -208,13 +213,17 @@ fn draw(
     {
         return Ok(found);
     }
-    // Fields are drawn by their places, so those that are hidden must not have one.
-    let mut copy = hash.held.clone();
-    fields_of(&mut copy, ground).purge(u64::MAX)?;
-    sample.draw(ground, copy.reader(ground), random, show)
+    sample.draw(ground, unhidden(hash, ground)?.reader(ground), random, show)
 }
 
-/// The same by drawing among all; `None` if that takes more draws than fields are hidden.
+/// A copy without the fields that are hidden: fields are drawn by their places, so those must not have one.
+fn unhidden(hash: &Fields<'_>, ground: &dyn Ground) -> Result<Collection, Fault> {
+    let mut copy = hash.held.clone();
+    fields_of(&mut copy, ground).purge(u64::MAX)?;
+    Ok(copy)
+}
+
+/// Fields by chance, drawn among all; `None` if that takes more draws than fields are hidden.
 fn redraw(
     sample: &Sample,
     hash: &Fields<'_>,
@@ -228,7 +237,7 @@ fn redraw(
         Sample::Any(count) => (count, true),
     };
     let (mut chance, mut seen) = (Chance::seeded(random), BTreeSet::new());
-    let mut found = Gathered::new(ground);
+    let mut found = Gathered::kept(ground);
     for _ in hash.len()?..hash.held.len() {
         if left == 0 {
             return found.finish().map(Some);
@@ -304,6 +313,8 @@ fn renew(
         Some(hash) => get(&hash, ground, &words[2])?,
         None => None,
     };
+    let numbers = before.iter().chain([&words[3]]);
+    numbers.for_each(|number| ground.effort().spend(decimal::cost(number)));
     let after = renewed(before)?;
     let mut hash = fields_of(entry.make(Kind::Hash)?, ground);
     hash.update(&hashed(ground, &words[2]), after.as_bytes())?;

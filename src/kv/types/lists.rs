@@ -6,6 +6,7 @@ use super::arguments::{
 };
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
+use crate::kv::flow::Shape;
 use crate::kv::keys::{Collection, Gathered, Ground, Keys, Kind, Run};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
@@ -142,7 +143,7 @@ fn lrange(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
                 found.push(Reply::Bulk(element.value())) && left > 0
             })?;
         }
-        Ok(Reply::Array(found.finish()?))
+        found.reply(Shape::Array)
     })
 }
 
@@ -336,22 +337,34 @@ fn lset(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     Ok(Reply::Ok)
 }
 
+/// Hands over the places of elements that are equal to this one, among so many, until `each` answers `false`.
+fn each_equal(
+    list: &Collection,
+    ground: &dyn Ground,
+    element: &Bytes,
+    (back, looks): (bool, u64),
+    mut each: impl FnMut(u64) -> bool,
+) -> Result<(), Fault> {
+    let (last, mut looked) = (list.len() - 1, 0);
+    list.reader(ground).walk(if back { last } else { 0 }, back, &mut |other| {
+        let place = if back { last - looked } else { looked };
+        looked += 1;
+        (other.value != element.as_ref() || each(place)) && looked < looks
+    })
+}
+
 /// The places of elements that are equal to this one, up to so many.
 fn find(
     list: &Collection,
     ground: &dyn Ground,
     element: &Bytes,
     back: bool,
-    (most, looks): (u64, u64),
+    most: u64,
 ) -> Result<Vec<u64>, Fault> {
-    let (mut found, mut looked) = (Vec::new(), 0);
-    let last = list.len() - 1;
-    list.reader(ground).walk(if back { last } else { 0 }, back, &mut |other| {
-        if other.value == element.as_ref() {
-            found.push(if back { last - looked } else { looked });
-        }
-        looked += 1;
-        (found.len() as u64) < most && looked < looks
+    let mut found = Vec::new();
+    each_equal(list, ground, element, (back, u64::MAX), |place| {
+        found.push(place);
+        (found.len() as u64) < most
     })?;
     Ok(found)
 }
@@ -364,7 +377,7 @@ fn linsert(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     };
     let (entry, ground) = keys.open(&words[1])?;
     let Some(list) = entry.find(Kind::List)? else { return Ok(Reply::Integer(0)) };
-    match find(list, ground, &words[3], false, (1, u64::MAX))?.first() {
+    match find(list, ground, &words[3], false, 1)?.first() {
         None => Ok(Reply::Integer(-1)),
         Some(place) => {
             list.writer(ground).insert(place + behind, &words[4])?;
@@ -379,7 +392,7 @@ fn lrem(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let (entry, ground) = keys.open(&words[1])?;
     let Some(list) = entry.find(Kind::List)? else { return Ok(Reply::Integer(0)) };
     let most = if number == 0 { u64::MAX } else { number.unsigned_abs() };
-    let mut found = find(list, ground, &words[3], number < 0, (most, u64::MAX))?;
+    let mut found = find(list, ground, &words[3], number < 0, most)?;
     // From the end, so that those before keep their places.
     found.sort_unstable_by(|one, other| other.cmp(one));
     for place in &found {
@@ -435,17 +448,19 @@ fn lpos(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     }
     let none = if wanted.is_some() { Reply::Array(Vec::new()) } else { Reply::Nil };
     look(keys, &words[1], Kind::List, none, |list, ground| {
-        let skipped = rank.unsigned_abs() - 1;
-        let most = match wanted.unwrap_or(1) {
-            0 => u64::MAX,
-            most => most.saturating_add(skipped),
-        };
-        let found = find(list, ground, &words[2], rank < 0, (most, looks))?;
-        let skipped = usize::try_from(skipped).unwrap_or(usize::MAX);
-        let mut found = found.into_iter().skip(skipped).map(count);
-        Ok(match wanted {
-            Some(_) => Reply::Array(found.collect()),
-            None => found.next().unwrap_or(Reply::Nil),
-        })
+        let (mut skipped, mut first) = (rank.unsigned_abs() - 1, Reply::Nil);
+        let mut found = Gathered::once_unbounded(ground);
+        each_equal(list, ground, &words[2], (rank < 0, looks), |place| match wanted {
+            _ if skipped > 0 => {
+                skipped -= 1;
+                true
+            }
+            Some(most) => found.push(count(place)) && found.len() != most,
+            None => {
+                first = count(place);
+                false
+            }
+        })?;
+        if wanted.is_some() { found.reply(Shape::Array) } else { Ok(first) }
     })
 }

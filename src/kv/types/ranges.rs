@@ -1,9 +1,10 @@
 //! Ranges of sorted sets: by place, by score, by name.
 
-use super::arguments::{count, integer, is, paired, places, syntax};
+use super::arguments::{count, integer, is, places, syntax};
 use super::scores::{SCORE_BYTES, Scored, Scores, order, scored, shown};
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
+use crate::kv::flow::Shape;
 use crate::kv::keys::{Collection, Gathered, Keys, Kind, Value};
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
@@ -219,8 +220,7 @@ fn show(keys: &mut dyn Keys, words: &[Bytes], by: Option<By>, back: bool) -> Ans
             found.push(member) && (!range.with_scores || found.push(score))
         })?;
     }
-    let found = found.finish()?;
-    Ok(if range.with_scores { Reply::Pairs(paired(found)) } else { Reply::Array(found) })
+    found.reply(if range.with_scores { Shape::Pairs } else { Shape::Array })
 }
 
 pub(super) fn zrange(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {

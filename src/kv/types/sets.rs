@@ -2,12 +2,14 @@
 
 use super::algebra::{Combine, Combined};
 use super::arguments::{
-    HASH_BYTES, Sample, Scan, count, counted, drawn, hashed, is, look, natural, positive, syntax,
+    HASH_BYTES, Scan, count, counted, hashed, is, look, natural, positive, syntax,
 };
+use super::samples::{Sample, drawn};
 use super::walk::check_walk;
 use crate::chance::Chance;
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
+use crate::kv::flow::Shape;
 use crate::kv::keys::{Collection, Gathered, Ground, Heap, Keys, Kind, Run, Value};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
@@ -56,8 +58,8 @@ pub(in crate::kv) const COMMANDS: &[Spec] = &[
     set("smove", 4, WRITE | FAST, smove).keys(MOVE).since("1.0.0", "Moves a member to another set."),
     set("spop", -2, WRITE | FAST, spop).keys(TAKE).since("1.0.0", "Takes out members by chance.")
         .costs("O(N) for N members taken").tips(CHANGING),
-    set("srandmember", -2, READONLY, srandmember).keys(READ).since("1.0.0", "Some members by chance.")
-        .costs("O(N) for N members asked for").tips(CHANGING),
+    set("srandmember", -2, READONLY, srandmember).keys(READ).flows_lately()
+        .since("1.0.0", "Some members by chance.").costs("O(N) for N members asked for").tips(CHANGING),
     set("srem", -3, WRITE | FAST, srem).keys(DELETE).since("1.0.0", "Removes members.")
         .costs("O(N) for N members"),
     set("sscan", -3, READONLY, sscan).keys(READ).since("2.8.0", "Goes through the members in steps.")
@@ -119,7 +121,7 @@ fn smembers(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     look(keys, &words[1], Kind::Set, Reply::Set(Vec::new()), |set, ground| {
         let mut found = Gathered::new(ground);
         set.reader(ground).walk(0, false, &mut |element| found.push(member_of(&element)))?;
-        Ok(Reply::Set(found.finish()?))
+        found.reply(Shape::Set)
     })
 }
 
@@ -139,6 +141,10 @@ fn srandmember(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let is_list = words.len() > 2;
     let none = if is_list { Reply::Array(Vec::new()) } else { Reply::Nil };
     look(keys, &words[1], Kind::Set, none, |set, ground| {
+        if sample.flows(ground) {
+            let show = |element: &Element<'_>| (member_of(element), Reply::Nil);
+            return sample.flow(ground, set.reader(ground), (random, false), &show);
+        }
         let mut found = sample.draw(ground, set.reader(ground), random, &member_of)?;
         Ok(if is_list { Reply::Array(found) } else { found.pop().unwrap_or(Reply::Nil) })
     })
@@ -206,7 +212,7 @@ fn show(keys: &mut dyn Keys, words: &[Bytes], how: Combine) -> Answer {
         let mut gathered = Gathered::go_on(keys.open(&words[1])?.1, shown);
         let mut replies = some.into_iter().map(|member| Reply::Bulk(member.slice(HASH_BYTES..)));
         if !replies.all(|reply| gathered.push(reply)) || is_last {
-            return Ok(Reply::Set(gathered.finish()?));
+            return gathered.reply(Shape::Set);
         }
         shown = gathered.pause();
     }

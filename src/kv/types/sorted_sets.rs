@@ -1,13 +1,14 @@
 //! Sorted sets: members in the order of their scores.
 
 use super::arguments::{
-    HASH_BYTES, Sample, Scan, check_taken, count, counted, is, natural, patience, positive, syntax,
+    HASH_BYTES, Scan, check_taken, count, counted, is, natural, patience, positive, syntax,
 };
 use super::combined::{zdiff, zdiffstore, zinter, zintercard, zinterstore, zunion, zunionstore};
 use super::ranges::{
     zcount, zlexcount, zrange, zrangebylex, zrangebyscore, zrangestore, zremrangebylex,
     zremrangebyrank, zremrangebyscore, zrevrange, zrevrangebylex, zrevrangebyscore,
 };
+use super::samples::Sample;
 use super::scores::{Scored, Scores, score_of, scored, shown};
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
@@ -75,7 +76,7 @@ pub(in crate::kv) const COMMANDS: &[Spec] = &[
         .since("5.0.0", "Takes the members with the highest scores."),
     sorted("zpopmin", -2, WRITE | FAST, zpopmin).keys(TAKE)
         .since("5.0.0", "Takes the members with the lowest scores."),
-    sorted("zrandmember", -2, READONLY, zrandmember).keys(READ).since("6.2.0", "Some members by chance.")
+    sorted("zrandmember", -2, READONLY, zrandmember).keys(READ).flows_lately().since("6.2.0", "Some members by chance.")
         .tips(CHANGING),
     sorted("zrange", -4, READONLY, zrange).keys(READ).flows().costs(RANGE)
         .since("1.2.0", "Lists members by place, score or name."),
@@ -389,6 +390,10 @@ fn zrandmember(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let none = if is_list { Reply::Array(Vec::new()) } else { Reply::Nil };
     look(keys, &words[1], none, |scores| {
         let members = scores.held.reader(scores.ground);
+        if sample.flows(scores.ground) {
+            let show = |element: &Element<'_>| shown(scored(element));
+            return sample.flow(scores.ground, members, (random, with_scores), &show);
+        }
         let both = |element: &Element<'_>| Reply::Pairs(vec![shown(scored(element))]);
         let found = sample.draw(scores.ground, members, random, &both)?;
         let mut pairs = found.into_iter().flat_map(|pair| match pair {
@@ -412,10 +417,11 @@ fn zscan(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let shown = |member, score| vec![Reply::Bulk(member), Reply::text(number::score(score))];
     let Some(index) = scores.held.index_reader(ground) else {
         // A small one comes at once.
-        let mut found = Gathered::new(ground);
+        let mut found = Gathered::kept(ground);
         scores.held.reader(ground).walk(0, false, &mut |element| {
             let (member, score) = scored(&element);
-            !scan.fits(&member) || shown(member, score).into_iter().all(|part| found.push(part))
+            !scan.fits(ground, &member)
+                || shown(member, score).into_iter().all(|part| found.push(part))
         })?;
         return Ok(Reply::Array(vec![Reply::text("0"), Reply::Array(found.finish()?)]));
     };

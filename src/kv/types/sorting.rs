@@ -1,12 +1,15 @@
 //! SORT: the elements of a list, a set or a sorted set in an order, or what other keys say of them.
 
 use super::arguments::{HASH_BYTES, count, hashed, integer, is, syntax};
+use super::passes::Passes;
 use super::scores::SCORE_BYTES;
 use super::walk::THRIFTY_LEVEL;
 use crate::database::{split, stored};
+use crate::effort::Cost;
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
-use crate::kv::keys::{Collection, Gathered, Keys, Kind, Text, Value};
+use crate::kv::flow::Shape;
+use crate::kv::keys::{Collection, Entry, Gathered, Ground, Heap, Keys, Kind, Text, Value};
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
@@ -18,6 +21,8 @@ const SOURCE: KeySpec = KeySpec::new(1, 0, 1, &["RO", "access"]);
 const TARGET: KeySpec = KeySpec::next_to("STORE", 2, &["OW", "update"]);
 /// From this feature level on a second STORE is refused, and DESC turns an unsorted list round.
 const STRICT_LEVEL: u32 = 7;
+/// A long reply takes elements of about so many bytes at a time into the hand.
+const SOME_BYTES: usize = 64 * 1024;
 const CATEGORIES: u32 = category::SET | category::SORTED_SET | category::LIST | category::DANGEROUS;
 
 #[rustfmt::skip]
@@ -83,6 +88,16 @@ impl<'a> Request<'a> {
         self.by.is_some_and(|pattern| !pattern.contains(&b'*'))
     }
 
+    /// How the elements of such a key are sorted; `None`: they stay as they are.
+    fn order(&self, kind: Option<Kind>) -> Option<Order<'a>> {
+        let Self { by, by_text, down, .. } = *self;
+        if !self.keeps_order() {
+            return Some(Order { by, by_text, down });
+        }
+        // A set has no order of its own, and what is stored or seen by a script is the same everywhere.
+        (kind == Some(Kind::Set)).then_some(Order { by: None, by_text: true, down })
+    }
+
     /// How many are left out in front, and how many are taken.
     fn window(&self) -> (usize, usize) {
         let (from, most) = self.limit.unwrap_or((0, -1));
@@ -90,16 +105,83 @@ impl<'a> Request<'a> {
     }
 }
 
+/// How elements are sorted.
+#[derive(Clone, Copy)]
+struct Order<'a> {
+    by: Option<&'a Bytes>,
+    by_text: bool,
+    down: bool,
+}
+
 /// An element with what it is sorted by.
+#[derive(Clone)]
 struct Sorted {
     element: Bytes,
     score: f64,
     text: Option<Bytes>,
+    /// Where it stood: equal ones keep their order.
+    place: u64,
+    by_text: bool,
+    down: bool,
 }
+
+impl Order<'_> {
+    /// What an element is sorted by.
+    fn text_of(
+        self,
+        keys: &mut dyn Keys,
+        element: &Bytes,
+        home: u8,
+    ) -> Result<Option<Bytes>, Fault> {
+        self.by.map_or(Ok(Some(element.clone())), |by| looked_up(keys, by, element, home))
+    }
+
+    fn sorted(self, element: Bytes, text: Option<Bytes>, place: u64) -> Result<Sorted, Fault> {
+        let Self { by_text, down, .. } = self;
+        let refusal = || ReplyError::err("One or more scores can't be converted into double");
+        let score = match &text {
+            Some(text) if !by_text && !text.is_empty() => {
+                number::float(text).ok_or_else(refusal)?
+            }
+            _ => 0.0,
+        };
+        Ok(Sorted { element, score, text, place, by_text, down })
+    }
+}
+
+impl Ord for Sorted {
+    fn cmp(&self, other: &Self) -> Ordering {
+        let order = if self.by_text {
+            self.text.cmp(&other.text)
+        } else {
+            let scores = self.score.partial_cmp(&other.score).unwrap_or(Ordering::Equal);
+            scores.then_with(|| self.element.cmp(&other.element))
+        };
+        if self.down { order.reverse() } else { order }.then(self.place.cmp(&other.place))
+    }
+}
+
+impl PartialOrd for Sorted {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl PartialEq for Sorted {
+    fn eq(&self, other: &Self) -> bool {
+        self.cmp(other).is_eq()
+    }
+}
+
+impl Eq for Sorted {}
 
 fn sort(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let request = Request::parse(words)?;
     let home = split(&words[1]).0;
+    if let Some(outlet) = keys.open(&words[1])?.1.outlet() {
+        let (room, only_counts) = (outlet.hearer().room(), outlet.only_counts());
+        return flow(keys, &words[1], &request, room, only_counts);
+    }
     let Elements { kind, mut elements, is_window } = elements(keys, &words[1], &request)?;
     let is_strict = keys.open(&words[1])?.1.level() >= STRICT_LEVEL;
     // Only the key behind the first STORE was routed, checked for rights and put into its database.
@@ -107,20 +189,12 @@ fn sort(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     if is_strict && request.store.is_some() && request.store != announced {
         return Err(ReplyError::err("SORT takes the word STORE only once").into());
     }
-    let (mut by, mut by_text) = (request.by, request.by_text);
-    let mut as_they_are = request.keeps_order();
-    if as_they_are && kind == Some(Kind::Set) {
-        // A set has no order of its own, and what is stored or seen by a script is the same everywhere.
-        (as_they_are, by_text, by) = (false, true, None);
-    }
     let most_bytes = keys.open(&words[1])?.1.room();
-    if as_they_are {
-        if request.down && !is_window && (is_strict || kind == Some(Kind::SortedSet)) {
-            elements.reverse();
-        }
-    } else {
+    if let Some(order) = request.order(kind) {
         let room = if is_strict { most_bytes } else { usize::MAX };
-        elements = sorted(keys, elements, (by, by_text, request.down), home, room)?;
+        elements = sorted(keys, elements, order, home, room)?;
+    } else if request.down && !is_window && (is_strict || kind == Some(Kind::SortedSet)) {
+        elements.reverse();
     }
     let (from, most) = if is_window { (0, usize::MAX) } else { request.window() };
     let chosen = elements.into_iter().skip(from).take(most);
@@ -152,7 +226,85 @@ fn sort(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
             break;
         }
     }
-    Ok(Reply::Array(replies.finish()?))
+    replies.reply(Shape::Array)
+}
+
+/// A reply of any size, with so many bytes in memory.
+fn flow(
+    keys: &mut dyn Keys,
+    key: &Bytes,
+    request: &Request<'_>,
+    room: usize,
+    only_counts: bool,
+) -> Answer {
+    let Some(held) = source(keys.open(key)?.0)? else { return Ok(Reply::Array(Vec::new())) };
+    let (order, home, mut heap) = (request.order(Some(held.kind())), split(key).0, Heap::default());
+    let mut tell = |keys: &mut dyn Keys, element: Bytes| {
+        let itself = request.get.is_empty().then_some(&b"#"[..]);
+        let mut is_wanted = true;
+        for pattern in request.get.iter().map(|pattern| &pattern[..]).chain(itself) {
+            let value = looked_up(keys, pattern, &element, home)?;
+            let mut told = Gathered::go_on(keys.open(key)?.1, std::mem::take(&mut heap));
+            is_wanted &= told.push(value.map_or(Reply::Nil, Reply::Bulk));
+            heap = told.pause();
+        }
+        Ok(is_wanted)
+    };
+    let ((from, most), all) = (request.window(), (0, usize::MAX));
+    match order {
+        None => each_element(keys, key, (from, most), request.down, &mut tell)?,
+        // One walk finds all errors, unless it takes the order to tell which keys GET opens.
+        Some(order) if only_counts && (request.get.is_empty() || (from, most) == all) => {
+            let mut place = 0;
+            each_element(keys, key, all, false, &mut |keys, element| {
+                order.sorted(element.clone(), order.text_of(keys, &element, home)?, 0)?;
+                place += 1;
+                Ok(place <= from || place - from > most || tell(keys, element)?)
+            })?;
+        }
+        Some(order) => {
+            let (mut passes, mut goes_on) = (Passes::new(room, (from, most)), true);
+            while goes_on {
+                let mut place = 0;
+                each_element(keys, key, all, false, &mut |keys, element| {
+                    let text = order.text_of(keys, &element, home)?;
+                    let bytes = element.len() + order.by.and(text.as_ref()).map_or(0, Bytes::len);
+                    passes.offer(order.sorted(element, text, place)?, bytes);
+                    place += 1;
+                    Ok(true)
+                })?;
+                for one in passes.take() {
+                    goes_on = goes_on && tell(keys, one.element)?;
+                }
+                goes_on &= passes.goes_on();
+            }
+        }
+    }
+    Gathered::go_on(keys.open(key)?.1, heap).reply(Shape::Array)
+}
+
+/// Hands over the elements of a window while other keys may be opened, until `each` answers `false`.
+fn each_element(
+    keys: &mut dyn Keys,
+    key: &Bytes,
+    (mut from, mut left): (usize, usize),
+    back: bool,
+    each: &mut dyn FnMut(&mut dyn Keys, Bytes) -> Result<bool, Fault>,
+) -> Result<(), Fault> {
+    loop {
+        let (entry, ground) = keys.open(key)?;
+        let Some(held) = source(entry)? else { return Ok(()) };
+        let (some, _) = read(held, ground, (from, left), back, SOME_BYTES)?;
+        if some.is_empty() {
+            return Ok(());
+        }
+        (from, left) = (from + some.len(), left - some.len());
+        for element in some {
+            if !each(keys, element)? {
+                return Ok(());
+            }
+        }
+    }
 }
 
 /// The elements of a key, in their own order.
@@ -164,75 +316,76 @@ struct Elements {
     is_window: bool,
 }
 
+/// A key's list, set or sorted set.
+fn source(entry: &Entry) -> Result<Option<&Collection>, Fault> {
+    match entry.value() {
+        None => Ok(None),
+        Some(Value::Collection(held))
+            if matches!(held.kind(), Kind::List | Kind::Set | Kind::SortedSet) =>
+        {
+            Ok(Some(held))
+        }
+        Some(_) => Err(ReplyError::wrong_type().into()),
+    }
+}
+
 fn elements(keys: &mut dyn Keys, key: &Bytes, request: &Request<'_>) -> Result<Elements, Fault> {
     let (entry, ground) = keys.open(key)?;
-    let held = match entry.value() {
-        None => return Ok(Elements::default()),
-        Some(Value::Collection(held)) => held,
-        Some(Value::Text(_)) => return Err(ReplyError::wrong_type().into()),
-    };
-    let skipped = match held.kind() {
-        Kind::List => None,
-        Kind::Set => Some(HASH_BYTES),
-        Kind::SortedSet => Some(SCORE_BYTES),
-        Kind::Hash | Kind::Stream | Kind::Text => return Err(ReplyError::wrong_type().into()),
-    };
+    let Some(held) = source(entry)? else { return Ok(Elements::default()) };
     let is_window =
         request.keeps_order() && held.kind() != Kind::Set && ground.level() >= THRIFTY_LEVEL;
     if !is_window && held.bytes() > ground.room() as u64 {
         return Err(ReplyError::reply_too_large().into());
     }
-    let (from, most) = if is_window { request.window() } else { (0, usize::MAX) };
-    let back = is_window && request.down;
+    let window = if is_window { request.window() } else { (0, usize::MAX) };
+    let (elements, bytes) = read(held, ground, window, is_window && request.down, ground.room())?;
+    if bytes > ground.room() {
+        return Err(ReplyError::reply_too_large().into());
+    }
+    ground.effort().spend(Cost::Elements(elements.len()));
+    Ok(Elements { kind: Some(held.kind()), elements, is_window })
+}
+
+/// The elements of a window, up to the first beyond so many bytes, and their bytes.
+fn read(
+    held: &Collection,
+    ground: &dyn Ground,
+    (from, most): (usize, usize),
+    back: bool,
+    room: usize,
+) -> Result<(Vec<Bytes>, usize), Fault> {
     let first = if back { held.len().checked_sub(from as u64 + 1) } else { Some(from as u64) };
     let (mut elements, mut bytes) = (Vec::new(), 0);
     if let Some(first) = first.filter(|_| most > 0) {
         held.reader(ground).walk(first, back, &mut |element| {
             // As in a node, each takes two lengths at least.
             bytes += element.key.len() + element.value.len() + 2;
-            elements.push(skipped.map_or_else(|| element.value(), |from| element.key_from(from)));
-            elements.len() < most && bytes <= ground.room()
+            elements.push(match held.kind() {
+                Kind::Set => element.key_from(HASH_BYTES),
+                Kind::SortedSet => element.key_from(SCORE_BYTES),
+                _ => element.value(),
+            });
+            elements.len() < most && bytes <= room
         })?;
     }
-    if bytes > ground.room() {
-        return Err(ReplyError::reply_too_large().into());
-    }
-    Ok(Elements { kind: Some(held.kind()), elements, is_window })
+    Ok((elements, bytes))
 }
 
 fn sorted(
     keys: &mut dyn Keys,
     elements: Vec<Bytes>,
-    (by, by_text, down): (Option<&Bytes>, bool, bool),
+    order: Order<'_>,
     home: u8,
     mut room: usize,
 ) -> Result<Vec<Bytes>, Fault> {
     let mut all = Vec::with_capacity(elements.len());
-    for element in elements {
-        let text = match by {
-            Some(pattern) => looked_up(keys, pattern, &element, home)?,
-            None => Some(element.clone()),
-        };
+    for (place, element) in (0..).zip(elements) {
+        let text = order.text_of(keys, &element, home)?;
         let bytes = text.as_ref().map_or(0, Bytes::len);
         room = room.checked_sub(bytes).ok_or_else(ReplyError::reply_too_large)?;
-        let refusal = || ReplyError::err("One or more scores can't be converted into double");
-        let score = match &text {
-            Some(text) if !by_text && !text.is_empty() => {
-                number::float(text).ok_or_else(refusal)?
-            }
-            _ => 0.0,
-        };
-        all.push(Sorted { element, score, text });
+        all.push(order.sorted(element, text, place)?);
     }
-    all.sort_by(|one, other| {
-        let order = if by_text {
-            one.text.cmp(&other.text)
-        } else {
-            let scores = one.score.partial_cmp(&other.score).unwrap_or(Ordering::Equal);
-            scores.then_with(|| one.element.cmp(&other.element))
-        };
-        if down { order.reverse() } else { order }
-    });
+    all.sort_unstable();
     Ok(all.into_iter().map(|one| one.element).collect())
 }
 

@@ -11,16 +11,30 @@ const BOUNDED_LEVEL: u32 = 5;
 /// The first at which SDIFF, ZDIFF, ZINTERCARD and SORT read no more than they need. Their replies are the same
 /// before it, but scripts count the nodes that are read.
 pub(super) const THRIFTY_LEVEL: u32 = 10;
+/// The same for intersections, and for unions of sorted sets: they go through sets side by side.
+pub(super) const MERGING_LEVEL: u32 = 11;
+/// A set that is more than so many times as large as another is asked for the members of that. To ask for one
+/// takes about as long as to pass over so many.
+pub(super) const WALKED_TIMES: u64 = 8;
+/// Of an intersection so many sets are gone through at most: each has a node in memory, and few members are left
+/// to ask the others for.
+pub(super) const WALKED_MAX: usize = 8;
 
 /// See the module's first lines.
 pub(super) struct Walk<'a> {
     name: &'a Bytes,
+    is_of_index: bool,
     cursor: Cursor,
 }
 
 impl<'a> Walk<'a> {
     pub(super) fn new(name: &'a Bytes) -> Self {
-        Self { name, cursor: Cursor::default() }
+        Self { name, is_of_index: false, cursor: Cursor::default() }
+    }
+
+    /// Through the tree from members to scores, of a sorted set that has one.
+    pub(super) fn of_index(name: &'a Bytes) -> Self {
+        Self { is_of_index: true, ..Self::new(name) }
     }
 
     /// The next element, as `show` keeps it.
@@ -35,8 +49,8 @@ impl<'a> Walk<'a> {
             }
             let (entry, ground) = keys.open(self.name)?;
             let Some(Value::Collection(held)) = entry.value() else { return Ok(None) };
-            let is_awaited = ground.outlet().is_none_or(|outlet| outlet.is_awaited());
-            if !is_awaited || !self.cursor.turn(held.reader(ground))? {
+            let index = held.index_reader(ground).filter(|_| self.is_of_index);
+            if !self.cursor.turn(index.unwrap_or_else(|| held.reader(ground)))? {
                 return Ok(None);
             }
         }

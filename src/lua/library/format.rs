@@ -2,6 +2,7 @@
 
 use super::arguments::{Answer, text};
 use super::base::shown;
+use crate::effort::Cost;
 use crate::lua::number;
 use crate::lua::value::{Arguments, Machine, Trouble, Value};
 
@@ -89,6 +90,7 @@ impl Spec {
             b'e' | b'E' | b'f' | b'g' | b'G' => {
                 let value = arguments.number(at)?;
                 let shown = self.float(letter, value.abs());
+                machine.meter().spend(Cost::Digits(shown.len() + self.precision.unwrap_or(0)));
                 let is_negative = value.is_sign_negative() && !value.is_nan();
                 self.pad(shown.as_bytes(), self.sign(is_negative), value.is_finite(), result);
             }

@@ -1,6 +1,7 @@
 //! `cjson`, as lua-cjson 2.1, which Redis has.
 
 use super::arguments::{Answer, text};
+use crate::effort::Cost;
 use crate::lua::number;
 use crate::lua::value::{Arguments, Machine, Native, Table, Text, Trouble, Value};
 
@@ -118,7 +119,11 @@ impl Writer<'_> {
         self.machine.meter().step(1)?;
         match value {
             Value::Text(text) => self.text(text.bytes())?,
-            Value::Number(number) => self.number(*number)?,
+            Value::Number(number) => {
+                let before = self.json.len();
+                self.number(*number)?;
+                self.machine.meter().spend(Cost::Digits(self.json.len() - before));
+            }
             Value::Bool(yes) => self.json.extend_from_slice(if *yes { b"true" } else { b"false" }),
             Value::Nil | Value::Null => self.json.extend_from_slice(b"null"),
             Value::Table(table) => {

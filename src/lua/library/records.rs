@@ -1,6 +1,7 @@
 //! `struct`: values as the bytes of C's structures (Roberto Ierusalimschy's library, which Redis has).
 
 use super::arguments::{Answer, text};
+use crate::effort::Cost;
 use crate::lua::value::{Arguments, Machine, Native, Text, Trouble, Value};
 
 /// The largest number, bytes.
@@ -194,8 +195,9 @@ fn value_of(option: u8, bytes: &[u8]) -> f64 {
     }
 }
 
-fn size(_: &mut dyn Machine, arguments: Arguments) -> Answer {
+fn size(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
     let format = arguments.text(0)?;
+    machine.meter().spend(Cost::Units(format.len() as u64));
     let (mut format, mut total) = (Format::new(&format), 0_usize);
     while let Some((option, size, before)) = format.next(&arguments, total)? {
         if option == b's' || option == b'c' && size == 0 {

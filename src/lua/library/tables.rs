@@ -1,6 +1,7 @@
 //! `table`
 
 use super::arguments::{Answer, text};
+use crate::effort::Cost;
 use crate::lua::number;
 use crate::lua::value::{Arguments, Machine, Native, Table, Trouble, Value};
 
@@ -39,7 +40,11 @@ fn concat(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
         machine.meter().step(1)?;
         match table.get(&at(place)) {
             Value::Text(text) => joined.extend_from_slice(text.bytes()),
-            Value::Number(number) => joined.extend_from_slice(number::show(number).as_bytes()),
+            Value::Number(number) => {
+                let shown = number::show(number);
+                machine.meter().spend(Cost::Digits(shown.len()));
+                joined.extend_from_slice(shown.as_bytes());
+            }
             other => {
                 let kind = other.kind();
                 let text = format!("invalid value ({kind}) at index {place} in table for 'concat'");

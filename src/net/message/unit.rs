@@ -89,13 +89,13 @@ pub struct Wanted {
 pub enum Piece {
     /// It is not there yet: ask again.
     Later,
-    /// The reply is no list, or an empty one.
+    /// The reply is a short one, or no list.
     Whole(Reply),
     /// The next elements.
     Part {
         /// With the first.
         head: Option<Head>,
-        /// The elements.
+        /// The elements; those of one that [begins](Reply::Begins) follow it.
         elements: Vec<Reply>,
         /// No more follow.
         is_last: bool,
@@ -129,6 +129,13 @@ impl Work {
             | Work::Piece(_)
             | Work::Hold(_) => true,
         }
+    }
+
+    /// Whether it goes on with a long reply, or ends one. That has its view already, so it does not
+    /// matter who leads by now.
+    #[must_use]
+    pub(crate) fn goes_on(&self) -> bool {
+        matches!(self, Work::Piece(wanted) if wanted.number != Some(0))
     }
 
     /// Whether it must not wait to share an entry with others: nobody serves its buckets meanwhile.

@@ -92,40 +92,62 @@ pub fn encode(reply: &Reply, version: RespVersion, out: &mut BytesMut) {
         Reply::Error(error) => encode_error(error, out),
         Reply::Redirect(redirect) => encode_error(&redirect.to_error(), out),
         Reply::Published(_, reply) => encode(reply, version, out),
+        Reply::Begins(head) => encode_head(*head, version, out),
     }
 }
 
-/// How the elements of a list stand that is encoded one by one.
-#[derive(Clone, Copy, Debug, Default)]
-pub struct Paired {
-    /// Two of them are a list of their own.
-    is_nested: bool,
-    /// The next one is the second of its pair.
-    is_second: bool,
+/// A reply that is encoded part by part: it looks as [`encode`] would write the whole.
+#[derive(Debug, Default)]
+pub struct Unfinished {
+    /// What each list that has begun still lacks, the innermost last.
+    open: Vec<Head>,
 }
 
-impl Paired {
-    /// To be called before each element.
-    pub fn begin(&mut self, out: &mut BytesMut) {
-        if self.is_nested && !self.is_second {
+impl Unfinished {
+    /// Appends the next part: an element, or the beginning of a list.
+    pub fn encode(&mut self, part: &Reply, version: RespVersion, out: &mut BytesMut) {
+        let outer = self.open.last().copied();
+        if outer.is_some_and(|outer| nests(outer.shape, version) && outer.elements % 2 == 0) {
             count(b'*', 2, out);
         }
-        self.is_second = !self.is_second;
+        match (outer, part) {
+            (Some(Head { shape: Shape::Text, .. }), Reply::Bulk(bytes)) => {
+                out.extend_from_slice(bytes);
+            }
+            _ => encode(part, version, out),
+        }
+        if let Some(outer) = self.open.last_mut() {
+            outer.elements = outer.elements.saturating_sub(part.share_of(outer.shape));
+        }
+        if let Reply::Begins(head) = part {
+            self.open.push(*head);
+        }
+        while let Some(whole) = self.open.pop_if(|open| open.elements == 0) {
+            if whole.shape == Shape::Text {
+                out.extend_from_slice(b"\r\n");
+            }
+        }
     }
 }
 
-/// Appends the beginning of a list whose elements follow one by one: it looks as [`encode`] would write it.
-pub fn encode_head(head: Head, version: RespVersion, out: &mut BytesMut) -> Paired {
+/// Whether every two elements are a list of their own.
+fn nests(shape: Shape, version: RespVersion) -> bool {
+    matches!(
+        (shape, version),
+        (Shape::Pairs, RespVersion::Resp3) | (Shape::Lists, RespVersion::Resp2)
+    )
+}
+
+fn encode_head(head: Head, version: RespVersion, out: &mut BytesMut) {
     let resp3 = version == RespVersion::Resp3;
     let (mark, halves) = match head.shape {
+        Shape::Text => (b'$', false),
         Shape::Set if resp3 => (b'~', false),
-        Shape::Map if resp3 => (b'%', true),
-        Shape::Pairs => (b'*', resp3),
-        Shape::Array | Shape::Set | Shape::Map => (b'*', false),
+        Shape::Map | Shape::Lists if resp3 => (b'%', true),
+        shape => (b'*', nests(shape, version)),
     };
     let elements = if halves { head.elements / 2 } else { head.elements };
     header(mark, i64::try_from(elements).unwrap_or(i64::MAX), out);
-    Paired { is_nested: head.shape == Shape::Pairs && resp3, is_second: false }
 }
 
 /// Appends an error; it looks the same in both versions.
@@ -224,24 +246,27 @@ mod tests {
 
     #[test]
     fn what_comes_one_by_one_looks_as_if_it_came_at_once() {
-        let [a, b, c, d] = [1, 2, 3, 4].map(Reply::Integer);
-        let all = [a.clone(), b.clone(), c.clone(), d.clone()];
-        let pairs = vec![(a, b), (c, d)];
+        let [a, b, c] = ["a", "b", "c"].map(Reply::text);
+        let begins = |shape, elements| Reply::Begins(Head { shape, elements });
+        let all = [a.clone(), Reply::text("bc"), c.clone(), Reply::Array(vec![a.clone()])];
+        let pairs = vec![(all[0].clone(), all[1].clone()), (all[2].clone(), all[3].clone())];
+        let parts = [&a, &begins(Shape::Text, 2), &b, &c, &c, &begins(Shape::Array, 1), &a];
         for (shape, reply) in [
             (Shape::Array, Reply::Array(all.to_vec())),
             (Shape::Set, Reply::Set(all.to_vec())),
             (Shape::Map, Reply::Map(pairs.clone())),
-            (Shape::Pairs, Reply::Pairs(pairs)),
+            (Shape::Pairs, Reply::Pairs(pairs.clone())),
+            (Shape::Lists, Reply::Lists(pairs)),
         ] {
             for version in [RespVersion::Resp2, RespVersion::Resp3] {
-                let (mut whole, mut parts) = (BytesMut::new(), BytesMut::new());
+                let (mut whole, mut out) = (BytesMut::new(), BytesMut::new());
                 encode(&reply, version, &mut whole);
-                let mut paired = encode_head(Head { shape, elements: 4 }, version, &mut parts);
-                for element in &all {
-                    paired.begin(&mut parts);
-                    encode(element, version, &mut parts);
+                let mut unfinished = Unfinished::default();
+                for part in [&begins(shape, 4)].into_iter().chain(parts) {
+                    unfinished.encode(part, version, &mut out);
                 }
-                assert_eq!(whole, parts, "{shape:?} {version:?}");
+                assert_eq!(whole, out, "{shape:?} {version:?}");
+                assert_eq!(unfinished.open, []);
             }
         }
     }

@@ -9,9 +9,7 @@ mod request;
 #[cfg(test)]
 mod request_tests;
 
-pub use encode::{
-    Paired, RespVersion, encode, encode_error, encode_head, encode_push, encode_request,
-};
+pub use encode::{RespVersion, Unfinished, encode, encode_error, encode_push, encode_request};
 pub use error::ProtocolError;
 pub use reply::{DEPTH_MAX, Incoming, ReplyDecodeError, ReplyDecoder};
 pub use request::{

@@ -33,6 +33,13 @@ impl Driver {
         let waiting = self.queued.len() + self.proposals.units() + self.reads.units();
         let room = limits::GROUP_REQUESTS_MAX.saturating_sub(waiting);
         for (position, mut unit) in units.into_iter().enumerate() {
+            // Its view was confirmed with the first piece: no lead and no quorum are needed.
+            if unit.work.goes_on() && speaks(self.kind, &unit.work) {
+                let reads = vec![ConfirmedRead { to: from, unit: unit.id, work: unit.work }];
+                let clock = UnixMillis::default();
+                out.apply.push(ApplyItem::Reads { reads, clock, until: None });
+                continue;
+            }
             let is_hold = matches!(unit.work, Work::Hold(_));
             // A write is not an observer's business, and neither is what it cannot answer soon.
             let is_here = self.lead.role == Role::Leader

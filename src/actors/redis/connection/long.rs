@@ -4,7 +4,7 @@
 use super::super::cluster;
 use super::Connection;
 use crate::actors::redis::output::Output;
-use crate::actors::router::{Mode, Router, Target, Ticket};
+use crate::actors::router::{Mode, Router, Settled, Target, Ticket};
 use crate::ids::Bucket;
 use crate::kv::flow::{Head, Shape};
 use crate::kv::{Redirect, Reply, ReplyError, Words};
@@ -20,6 +20,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 const MOVING_FOR: Duration = Duration::from_secs(10);
 /// Between two looks whether it is there, or a piece is.
 const LOOK: Duration = Duration::from_millis(20);
+/// Times that a reply is begun, while leads change before its first piece has come.
+const BEGINNINGS_MAX: u32 = 5;
 
 /// A reply that is being fetched. Dropped, no more of it is read.
 struct Fetched {
@@ -27,20 +29,53 @@ struct Fetched {
     mode: Mode,
     reply: u64,
     bucket: Bucket,
+    /// The replica that reads it, once that is known.
+    keeper: Option<Target>,
     words: Words,
 }
 
 impl Fetched {
+    /// The first piece is the leader's to give, the others are with whoever gave it.
     fn ask(&self, number: Option<u32>) -> Ticket {
+        let keeper = self.keeper.filter(|_| number != Some(0));
         let wanted = Wanted { reply: self.reply, words: self.words.clone(), number };
-        self.router.submit([(Target::Bucket(self.bucket), Work::Piece(wanted))], self.mode)
+        let target = keeper.unwrap_or(Target::Bucket(self.bucket));
+        self.router.submit([(target, Work::Piece(wanted))], self.mode)
+    }
+
+    /// No more of it is wanted. Nobody waits for the answer; lost, the reader ends by itself after a
+    /// while.
+    fn end(&self) {
+        drop(self.ask(None));
+    }
+
+    /// What became of asking for a piece. One name never stands for two views: if the lead leaves
+    /// a replica that may have begun to read, the reply begins anew under another.
+    async fn settled(&mut self, number: u32) -> Option<Settled> {
+        for _ in 0..BEGINNINGS_MAX {
+            let settled = self.ask(Some(number)).await.pop()?;
+            let has_moved = self.keeper.is_some_and(|keeper| settled.keeper != Some(keeper));
+            match settled.outcome {
+                Outcome::Unknown if number > 0 => return None,
+                Outcome::Unknown => {}
+                Outcome::Done(_) if number == 0 && has_moved => {}
+                Outcome::Done(_) if number == 0 => {
+                    self.keeper = settled.keeper;
+                    return Some(settled);
+                }
+                _ => return Some(settled),
+            }
+            self.end();
+            self.keeper = settled.keeper;
+            self.end();
+            (self.keeper, self.reply) = (None, self.reply.wrapping_add(1));
+        }
+        None
     }
 
     /// A piece, or what went wrong.
-    async fn piece(&self, number: u32) -> Result<Piece, ReplyError> {
-        let Some(settled) = self.ask(Some(number)).await.pop() else {
-            return Err(ReplyError::not_done("the reply was lost"));
-        };
+    async fn piece(&mut self, number: u32) -> Result<Piece, ReplyError> {
+        let Some(settled) = self.settled(number).await else { return Ok(Piece::Gone) };
         if let Outcome::NotDone(Refusal::NotLeader(Some(leader))) = settled.outcome
             && self.mode == Mode::Here
         {
@@ -57,8 +92,7 @@ impl Fetched {
 
 impl Drop for Fetched {
     fn drop(&mut self) {
-        // Nobody waits for the answer. Lost: the reader ends by itself after a while.
-        drop(self.ask(None));
+        self.end();
     }
 }
 
@@ -73,14 +107,15 @@ impl Connection {
         let bucket = words.keys().next().map_or(Bucket(0), |key| bucket_of(key));
         let began = Instant::now();
         loop {
-            let fetched = Fetched {
+            let mut fetched = Fetched {
                 router: self.caller.router.clone(),
                 mode: self.caller.mode(),
                 reply: self.caller.port.random(),
                 bucket,
+                keeper: None,
                 words: words.clone(),
             };
-            let Some(redirect) = bring(&fetched, version, output).await? else { return Ok(()) };
+            let Some(redirect) = bring(&mut fetched, version, output).await? else { return Ok(()) };
             // Its bucket is on its way to another group.
             if self.caller.mode() == Mode::Here || began.elapsed() >= MOVING_FOR {
                 let error = cluster::moved(&self.caller.router, redirect).await;
@@ -120,7 +155,7 @@ fn broken_off(trouble: &ReplyError) -> io::Error {
 
 /// Writes all pieces, one after the other; or tells that the bucket is elsewhere, and nothing was written.
 async fn bring<S: AsyncRead + AsyncWrite + Unpin>(
-    fetched: &Fetched,
+    fetched: &mut Fetched,
     version: RespVersion,
     output: &mut Output<'_, S>,
 ) -> io::Result<Option<Redirect>> {
@@ -128,7 +163,7 @@ async fn bring<S: AsyncRead + AsyncWrite + Unpin>(
     loop {
         let trouble = match fetched.piece(number).await {
             Ok(Piece::Later) => {
-                tokio::time::sleep(LOOK).await;
+                output.pause(LOOK).await?;
                 continue;
             }
             Ok(Piece::Whole(Reply::Redirect(redirect))) => return Ok(Some(redirect)),
@@ -145,7 +180,7 @@ async fn bring<S: AsyncRead + AsyncWrite + Unpin>(
                 continue;
             }
             Ok(Piece::Gone) => {
-                ReplyError::not_done("the lead has changed while the reply was read")
+                ReplyError::not_done("the replica that read the reply does not go on")
             }
             Err(error) => error,
         };

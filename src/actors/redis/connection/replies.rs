@@ -9,7 +9,7 @@ use crate::actors::tallies;
 use crate::kv::acl::Denial;
 use crate::kv::parse::{Parsed, Resolved, parse, resolve};
 use crate::kv::spec::{Name, flag};
-use crate::kv::{End, Reply, ReplyError};
+use crate::kv::{Command, End, Reply, ReplyError, Words};
 use bytes::Bytes;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -34,22 +34,30 @@ impl Connection {
         self.note_slow(&batch.pending, took);
         let mut largest = 0;
         let mut long = std::mem::take(&mut batch.long).into_iter().peekable();
-        // What comes after a write of this turn must not be seen by a read before it.
-        let may_repeat = replies.iter().any(Reply::is_too_large)
-            && batch.pending.iter().all(Pending::only_reads);
+        // A read that is repeated must not see the writes behind it.
+        let is_any_too_large = replies.iter().any(Reply::is_too_large);
+        let changes = |pending: &Pending| {
+            !pending.leaves_reads_alone() && self.long_read(&pending.request.arguments).is_none()
+        };
+        let last_write =
+            is_any_too_large.then(|| batch.pending.iter().rposition(changes)).flatten();
+        let is_alone = batch.pending.len() == 1;
         for (place, (mut reply, pending)) in
             replies.into_iter().zip(batch.pending.drain(..)).enumerate()
         {
             let words = long.next_if(|(at, _)| *at == place).map(|(_, words)| words);
-            let words = words.filter(|_| reply.is_too_large());
-            let is_repeated = may_repeat && words.is_none() && reply.is_too_large();
-            if is_repeated && pending.is(Name::MGet) && pending.is_shown {
-                let keys = &pending.request.arguments[1..];
-                Box::pin(self.tell_values(keys, pending.version, output)).await?;
-                self.count(&pending, took, End::Done);
-                continue;
-            } else if is_repeated {
-                reply = Box::pin(self.repeat(&pending.request.arguments, output)).await?;
+            let mut words = words.filter(|_| reply.is_too_large());
+            if words.is_none() && reply.is_too_large() && last_write <= Some(place) {
+                let arguments = &pending.request.arguments;
+                if pending.is(Name::MGet) && pending.is_shown {
+                    Box::pin(self.tell_values(&arguments[1..], pending.version, output)).await?;
+                    self.count(&pending, took, End::Done);
+                    continue;
+                }
+                if pending.only_reads() && !is_alone {
+                    reply = Box::pin(self.repeat(arguments, output)).await?;
+                }
+                words = self.long_read(arguments).filter(|_| reply.is_too_large());
             }
             if pending.has(Name::Object) {
                 Box::pin(self.tell_uses(&pending, &mut reply)).await;
@@ -92,10 +100,21 @@ impl Connection {
         arguments: &[Bytes],
         output: &mut Output<'_, S>,
     ) -> std::io::Result<Reply> {
-        let parsed = resolve(arguments).and_then(|found| self.place(parse(found, arguments)?));
-        match parsed {
-            Ok(Parsed::Data(command)) => self.alone(Instant::now(), command, output).await,
-            _ => Ok(ReplyError::reply_too_large().into()),
+        match self.command_of(arguments) {
+            Some(command) => self.alone(Instant::now(), command, output).await,
+            None => Ok(ReplyError::reply_too_large().into()),
+        }
+    }
+
+    /// By which words the reply to a command can be told at any size.
+    fn long_read(&self, arguments: &[Bytes]) -> Option<Words> {
+        self.command_of(arguments)?.as_long_read(self.caller.router.level())
+    }
+
+    fn command_of(&self, arguments: &[Bytes]) -> Option<Command> {
+        match resolve(arguments).and_then(|found| self.place(parse(found, arguments)?)) {
+            Ok(Parsed::Data(command)) => Some(command),
+            _ => None,
         }
     }
 

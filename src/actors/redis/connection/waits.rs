@@ -49,6 +49,13 @@ impl Connection {
         loop {
             if may_find && blocked.as_ref().is_none_or(Blocked::pause) {
                 let reply = self.ask(batch, Command::Words(words.clone()), output).await?;
+                if reply.is_too_large() {
+                    // With the ids that stand for `$`.
+                    let long = Command::Words(words).as_long_read(self.caller.router.level());
+                    batch.long.extend(long.map(|words| (batch.pending.len(), words)));
+                    batch.turn.seal();
+                    return Ok(reply);
+                }
                 if !matches!(reply, Reply::Nil | Reply::NilArray) {
                     return Ok(reply);
                 }
@@ -150,12 +157,25 @@ impl Connection {
         words: &mut Words,
         output: &mut Output<'_, S>,
     ) -> io::Result<Option<ReplyError>> {
+        let questions = Vec::from_iter(words.awaited().map(|key| {
+            let question = Words::new(vec!["XINFO".into(), "STREAM".into(), key]);
+            Command::Words(question.expect("it is a command"))
+        }));
+        let mut answers = Vec::new().into_iter();
+        if questions.len() > 1 {
+            let all = Command::Together { watched: Vec::new(), commands: questions.clone() };
+            if let Reply::Array(all) = self.ask(batch, all, output).await? {
+                answers = all.into_iter();
+            }
+        }
         let mut ids = Vec::new();
-        for key in words.awaited() {
-            let question = ["XINFO", "STREAM"].map(|word| Bytes::from_static(word.as_bytes()));
-            let question = Words::new(question.into_iter().chain([key]).collect());
-            let question = question.expect("it is a command");
-            let known = match self.ask(batch, Command::Words(question), output).await? {
+        for question in questions {
+            // An answer has the first and the last entry, which may be large.
+            let answer = match answers.next().filter(|answer| !answer.is_too_large()) {
+                Some(answer) => answer,
+                None => self.ask(batch, question, output).await?,
+            };
+            let known = match answer {
                 Reply::Map(facts) => facts,
                 // There is none yet.
                 Reply::Error(error) if error.text == "no such key" => Vec::new(),

@@ -1,6 +1,6 @@
 //! What follows from an answer: its unit is settled, or sent again.
 
-use super::{Inner, Mode, Place, RETRY_MILLIS, not_done};
+use super::{Inner, Mode, Place, RETRY_MILLIS, Target, not_done};
 use crate::kv::{Reply, ReplyError};
 use crate::net::message::{Answer, Outcome, Refusal, UnitId, Work};
 use crate::time::MonoMillis;
@@ -62,6 +62,12 @@ impl Inner {
         let own = self.shared.node;
         let is_final = match refusal {
             Refusal::DiskLow | Refusal::TooLarge => true,
+            // Nobody else has what it asks for.
+            Refusal::NotLeader(Some(_)) | Refusal::NoReplica
+                if matches!(flight.target, Target::Replica(..)) =>
+            {
+                true
+            }
             // Its client goes there by itself.
             Refusal::NotLeader(Some(leader)) => flight.mode == Mode::Here && leader != own,
             _ => false,
@@ -80,7 +86,7 @@ impl Inner {
     /// Whether a unit that waits could go to another node than the one that refused it.
     pub(super) fn has_new_leader(&self, id: UnitId) -> bool {
         let Some(flight) = self.flights.get(&id) else { return false };
-        let leader = self.group(flight.target).and_then(|group| self.leader(group));
+        let leader = self.answerer(flight.target);
         matches!(flight.refusal, Some(Refusal::NotLeader(_) | Refusal::Stopping))
             && !flight.awaits_bucket()
             && leader.is_some()

@@ -85,7 +85,7 @@ impl Future for Rest {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Settled> {
         let settled = std::task::ready!(Pin::new(&mut self.ticket).poll(context));
-        let lost = || Settled { outcome: Outcome::Done(vec![Reply::Nil]), hint: None };
+        let lost = || Settled::from(Outcome::Done(vec![Reply::Nil]));
         Poll::Ready(settled.into_iter().next().unwrap_or_else(lost))
     }
 }

@@ -87,7 +87,7 @@ impl Inner {
             match flight.place {
                 Place::Waiting(at) if now >= at || self.has_new_leader(*id) => due.push(*id),
                 Place::Sent(Destination::Peer(node), at) => {
-                    let leader = self.group(flight.target).and_then(|group| self.leader(group));
+                    let leader = self.answerer(flight.target);
                     let moved = leader.is_some_and(|leader| leader != node) && now.since(at) > 100;
                     let late = now.since(at) > ANSWER_MILLIS + extra_millis(flight.bytes);
                     if late {

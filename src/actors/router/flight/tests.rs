@@ -4,7 +4,7 @@ use super::sweeps::Sweeping;
 use super::*;
 use crate::actors::group::event::Lead;
 use crate::kv::{Command, Reply, ReplyError};
-use crate::net::message::Ask;
+use crate::net::message::{Ask, Wanted};
 use crate::shard::{Table, local_plan};
 use bytes::Bytes;
 
@@ -93,6 +93,41 @@ fn what_has_settled_does_not_leave_any_more() {
             assert!(inner.flights.is_empty() && inner.outgoing.is_empty());
         }
         assert_eq!(ticket.await[0].outcome, Outcome::NotDone(Refusal::Busy));
+    });
+}
+
+#[test]
+fn a_piece_is_asked_of_one_replica_at_a_time_and_says_where_the_others_are() {
+    actix_rt::System::new().block_on(async {
+        let (router, group) = (router(), GroupId(3));
+        assert!(router.routing().is_none(), "it has looked at what is shared");
+        let board = Arc::new(Board::default());
+        router.0.borrow_mut().boards.insert(group, board.clone());
+        let leads = |node| {
+            let (role, term) = (crate::raft::Role::Follower, crate::ids::Term(1));
+            board.publish(Lead { group, role, leader: Some(NodeId(node)), term });
+        };
+        // As if it had left.
+        let ask = |target, number| {
+            let words = ["LRANGE", "list", "0", "-1"].map(|word| Bytes::from(word.as_bytes()));
+            let words = crate::kv::Words::new(words.into_iter().collect()).expect("a command");
+            let work = Work::Piece(Wanted { reply: 5, words, number: Some(number) });
+            let ticket = router.submit([(target, work)], Mode::Cluster);
+            let mut inner = router.0.borrow_mut();
+            let (to, units) = inner.outgoing.pop_first().expect("it is to leave");
+            (ticket, inner.open(&units)[0], to)
+        };
+        leads(2);
+        let (ticket, unit, _) = ask(Target::Group(group), 0);
+        leads(3);
+        router.0.borrow_mut().send(unit, MonoMillis(0));
+        assert_eq!(ticket.await[0].outcome, Outcome::Unknown, "node 2 may still answer");
+
+        let (ticket, unit, _) = ask(Target::Group(group), 0);
+        router.answered(vec![Answer { unit, outcome: Outcome::Done(vec![Reply::Ok]) }]);
+        let keeper = ticket.await[0].keeper.expect("it is known who answered");
+        leads(2);
+        assert_eq!(ask(keeper, 1).2, Destination::Peer(NodeId(3)));
     });
 }
 

@@ -1,11 +1,9 @@
 //! What several sets have together, as plain sets of the language say it.
 
 use super::{Dice, Replica, b, words};
-use crate::kv::flow::{Head, Hearer};
 use crate::kv::parse::{Parsed, parse, resolve};
 use crate::kv::{Command, EntryBuilder, Reply};
 use crate::time::UnixMillis;
-use std::cell::RefCell;
 use std::collections::BTreeMap;
 
 /// Members, each with its score.
@@ -104,22 +102,6 @@ fn unions_intersections_and_differences_are_right_read_or_stored() {
     replica.check_parts();
 }
 
-#[derive(Default)]
-struct Everything(RefCell<Vec<Reply>>);
-
-impl Hearer for Everything {
-    fn counts(&self) -> bool {
-        true
-    }
-
-    fn begins(&self, _: Head) {}
-
-    fn hears(&self, element: Reply) -> bool {
-        self.0.borrow_mut().push(element);
-        true
-    }
-}
-
 #[test]
 fn what_would_take_long_is_refused_at_once_and_told_beside_the_others() {
     let mut replica = Replica::new();
@@ -129,16 +111,14 @@ fn what_would_take_long_is_refused_at_once_and_told_beside_the_others() {
     {
         let Command::Words(words) = words(line) else { panic!("it is one of those") };
         let gets = replica.rows.gets.get();
-        let brief = Command::Within { words: words.clone(), bytes: 5_000 };
+        let brief = Command::Within { words, bytes: 5_000 };
         assert_eq!(replica.read(&brief), crate::kv::ReplyError::reply_too_large().into(), "{line}");
         assert!(replica.rows.gets.get() - gets < 50, "{line}");
-        let heard = Everything::default();
-        let whole = replica.machine.flow(&replica.rows, &words, UnixMillis(replica.time), &heard);
         let how = if line.contains("UNION") { "UNION" } else { "INTER" };
         let expected = combined(&[&all[0].1, &all[1].1], how).len();
-        match whole {
-            Some(length) => assert_eq!(length, Reply::Integer(expected as i64)),
-            None => assert_eq!(heard.0.borrow().len(), expected, "{line}"),
+        match replica.told(line) {
+            Reply::Set(heard) | Reply::Array(heard) => assert_eq!(heard.len(), expected, "{line}"),
+            length => assert_eq!(length, Reply::Integer(expected as i64)),
         }
     }
 }
@@ -195,4 +175,18 @@ fn what_sort_and_pfmerge_go_through_has_a_limit() {
         entry.push(&words(line), None);
         assert!(matches!(replica.apply(&entry.finish())[..], [Reply::Error(_)]));
     }
+}
+
+#[test]
+fn a_set_that_is_named_again_and_again_is_not_in_memory_as_often() {
+    let mut replica = Replica::new();
+    let member = "m".repeat(1_000_000);
+    replica.run(words(&format!("ZADD z 1 {member}")));
+    replica.run(words(&format!("SADD s {member} other")));
+    let count = replica.run_at(11, &words(&format!("ZINTERCARD 300{}", " z".repeat(300))));
+    assert_eq!(count, Reply::Integer(1));
+    assert!(replica.told(&format!("ZUNION 300{}", " z".repeat(300))).is_too_large());
+    let gets = replica.rows.gets.get();
+    let count = replica.run_at(11, &words(&format!("SUNIONSTORE to{}", " s".repeat(300))));
+    assert!(count == Reply::Integer(2) && replica.rows.gets.get() - gets < 20);
 }

@@ -97,3 +97,15 @@ fn keys_are_swapped_with_their_trees_and_deadlines() {
     assert!(error(&replica.run_at(8, &swap)).contains("key is larger"));
     assert_eq!([0, 3].map(|it| size(&replica, it)), [1, 2].map(Reply::Integer));
 }
+
+#[test]
+fn a_small_database_is_scanned_without_the_keys_of_a_large_one() {
+    let mut replica = Replica::new();
+    for at in 0..1_000 {
+        replica.run(set(&format!("large:{at}"), "v"));
+    }
+    replica.run(placed(set("small", "v"), 1));
+    let ranges = replica.rows.ranges.get();
+    assert_eq!(keys(&replica, 1), Reply::Array(vec![bulk("small")]));
+    assert_eq!(replica.rows.ranges.get() - ranges, 1);
+}

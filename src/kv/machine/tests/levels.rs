@@ -116,3 +116,56 @@ fn what_has_a_limit_reads_no_further() {
         assert!(many > 80 && few < 20, "{line}: {many} and {few} rows");
     }
 }
+
+#[test]
+fn a_script_ends_when_its_commands_have_taken_too_long() {
+    let mut replica = Replica::new();
+    let script = parsed(&["EVAL", "for _ = 1, 90000 do redis.pcall('scan', 0) end return 1", "0"]);
+    assert_eq!(replica.run_at(10, &script), Reply::Integer(1));
+    assert!(error(&replica.run_at(11, &script)).contains("ran for too long"));
+}
+
+#[test]
+fn what_a_command_goes_through_counts_though_its_reply_is_short() {
+    let mut replica = Replica::new();
+    let numbers = Vec::from_iter((0..200).map(|at| format!("{at} {at}"))).join(" ");
+    for add in ["RPUSH list", "SADD set", "ZADD sorted"] {
+        replica.run_at(11, &words(&format!("{add} {numbers}")));
+    }
+    let mut effort = |line: &str| {
+        replica.machine.effort.take();
+        replica.run_at(11, &parsed(&Vec::from_iter(line.split(' '))));
+        replica.machine.effort.take()
+    };
+    let of_one = effort("ZADD other 1 one");
+    for line in [
+        "LPOS list none",
+        "SORT list LIMIT 0 1",
+        "SINTERCARD 2 set set",
+        "SUNIONSTORE to set",
+        "SSCAN set 0 MATCH none COUNT 999",
+        "ZINTERCARD 2 sorted set",
+        "ZSCORE sorted none",
+        "LTRIM list 0 0",
+    ] {
+        assert!(effort(line) > 3 * of_one, "{line}");
+    }
+}
+
+#[test]
+fn what_libraries_of_lua_go_through_counts() {
+    let mut replica = Replica::new();
+    // It takes no step for the bytes of its format.
+    let text =
+        "local f = ('x'):rep(8e6) for _ = 1, 40 do pcall(struct.size, 's' .. f) end return 1";
+    let script = parsed(&["EVAL", text, "0"]);
+    assert_eq!(replica.run_at(10, &script), Reply::Integer(1));
+    assert!(error(&replica.run_at(11, &script)).contains("ran for too long"));
+}
+
+#[test]
+fn a_script_adds_fractions_as_clients_do() {
+    let text = "redis.call('set', 'k', '1e30') return redis.call('incrbyfloat', 'k', 1)";
+    let sums = [10, 11].map(|level| Replica::new().run_at(level, &parsed(&["EVAL", text, "0"])));
+    assert_eq!(sums, ["0", "1"].map(|last| bulk(&format!("1{}{last}", "0".repeat(29)))));
+}

@@ -1,11 +1,13 @@
 //! Finds the members within an area, and tells or stores them.
 
+use super::super::passes::Passes;
 use super::super::ranges::store;
-use super::super::scores::{SCORE_BYTES, Scores, score_of};
+use super::super::scores::{SCORE_BYTES, Scores, order, score_of};
 use super::area::Area;
 use super::earth::Point;
 use super::query::{Middle, Options, Query};
 use crate::kv::answer::{Answer, Fault};
+use crate::kv::flow::{Outlet, Shape};
 use crate::kv::keys::{Gathered, Keys};
 use crate::kv::reply::{Reply, ReplyError};
 use bytes::Bytes;
@@ -55,20 +57,20 @@ impl Hits<'_> {
         }
     }
 
-    fn are_enough(&self) -> bool {
-        self.options.takes_any && self.options.count == Some(self.all.len())
-    }
-
     fn keep_best(&mut self) {
-        let Options { farthest_first, count, takes_any, .. } = *self.options;
-        if farthest_first == Some(true) {
-            self.all.sort_by(|one, other| other.distance.total_cmp(&one.distance));
-        } else if farthest_first.is_some() || count.is_some() && !takes_any {
-            self.all.sort_by(|one, other| one.distance.total_cmp(&other.distance));
+        match farthest_first(self.options) {
+            Some(true) => self.all.sort_by(|one, other| other.distance.total_cmp(&one.distance)),
+            Some(false) => self.all.sort_by(|one, other| one.distance.total_cmp(&other.distance)),
+            None => {}
         }
-        self.all.truncate(count.unwrap_or(usize::MAX));
+        self.all.truncate(self.options.count.unwrap_or(usize::MAX));
         self.bytes = self.all.iter().map(Hit::bytes).sum();
     }
+}
+
+/// In which order hits are told; `None`: as they are found.
+fn farthest_first(options: &Options<'_>) -> Option<bool> {
+    options.farthest_first.or((options.count.is_some() && !options.takes_any).then_some(false))
 }
 
 pub(super) fn shown_distance(distance: f64) -> Reply {
@@ -87,8 +89,11 @@ pub(super) fn search(
     event: &'static str,
 ) -> Answer {
     let (options, (entry, ground)) = (&query.options, keys.open(key)?);
-    let hits =
-        Scores::find(entry, ground)?.map_or(Ok(Vec::new()), |scores| find(&scores, query))?;
+    let hits = match (Scores::find(entry, ground)?, ground.outlet()) {
+        (None, _) => Vec::new(),
+        (Some(scores), None) => find(&scores, query)?,
+        (Some(scores), Some(outlet)) => return flow(&scores, query, outlet),
+    };
     if let Some(target) = options.store {
         let scored =
             |hit: Hit| (hit.member, if options.stores_distance { hit.distance } else { hit.score });
@@ -96,38 +101,80 @@ pub(super) fn search(
     }
     let mut replies = Gathered::new(ground);
     hits.into_iter().all(|hit| replies.push(hit.shown(options)));
-    Ok(Reply::Array(replies.finish()?))
+    replies.reply(Shape::Array)
 }
 
 fn find(scores: &Scores<'_>, query: &Query<'_>) -> Result<Vec<Hit>, Fault> {
+    let mut hits = Hits { options: &query.options, all: Vec::new(), bytes: 0 };
+    let room = scores.ground.room();
+    each_hit(scores, query, |hit| {
+        hits.push(hit);
+        hits.bytes <= room
+    })?;
+    if hits.bytes > room {
+        return Err(ReplyError::reply_too_large().into());
+    }
+    hits.keep_best();
+    Ok(hits.all)
+}
+
+/// A reply of any size.
+fn flow(scores: &Scores<'_>, query: &Query<'_>, outlet: &dyn Outlet) -> Answer {
+    let (options, mut told) = (&query.options, Gathered::new(scores.ground));
+    let most = options.count.unwrap_or(usize::MAX);
+    let Some(is_back) = farthest_first(options).filter(|_| !outlet.only_counts()) else {
+        each_hit(scores, query, |hit| told.push(hit.shown(options)) && told.len() < most as u64)?;
+        return told.reply(Shape::Array);
+    };
+    let (mut passes, mut is_wanted) = (Passes::new(outlet.hearer().room(), (0, most)), true);
+    while is_wanted && passes.goes_on() {
+        let mut place = 0_u64;
+        each_hit(scores, query, |Hit { member, score, distance }| {
+            let (rank, bytes) = (order(if is_back { -distance } else { distance }), member.len());
+            passes.offer((rank, place, member, [score, distance].map(f64::to_bits)), bytes);
+            place += 1;
+            true
+        })?;
+        is_wanted = passes.take().all(|(_, _, member, bits)| {
+            let [score, distance] = bits.map(f64::from_bits);
+            told.push(Hit { member, score, distance }.shown(options))
+        });
+    }
+    told.reply(Shape::Array)
+}
+
+/// Hands over the members within the area, until there are enough or `each` answers `false`.
+fn each_hit(
+    scores: &Scores<'_>,
+    query: &Query<'_>,
+    mut each: impl FnMut(Hit) -> bool,
+) -> Result<(), Fault> {
     let unknown = || ReplyError::err("could not decode requested zset member");
     let middle = match query.middle {
         Middle::Point(point) => point,
         Middle::Member(member) => Point::of_score(scores.get(member)?.ok_or_else(unknown)?),
     };
     let (area, ground) = (Area { middle, shape: query.shape }, scores.ground);
-    let mut hits = Hits { options: &query.options, all: Vec::new(), bytes: 0 };
+    let enough = query.options.count.filter(|_| query.options.takes_any);
+    let (mut found, mut goes_on) = (0, true);
     for range in area.cover() {
         let from = scores.rank(&[], range.start as f64)?;
         scores.held.reader(ground).walk(from, false, &mut |element| {
             let score = score_of(element.key);
-            if score as u64 >= range.end || hits.are_enough() {
+            if score as u64 >= range.end || enough == Some(found) {
                 return false;
             }
             ground.works(MEMBER_STEPS);
             if let Some(meters) = area.distance(Point::of_score(score)) {
-                hits.push(Hit {
-                    member: element.key_from(SCORE_BYTES),
-                    score,
-                    distance: meters / query.unit,
-                });
+                let member = element.key_from(SCORE_BYTES);
+                found += 1;
+                goes_on = each(Hit { member, score, distance: meters / query.unit });
             }
-            hits.bytes <= ground.room()
+            goes_on
         })?;
-        if hits.bytes > ground.room() {
-            return Err(ReplyError::reply_too_large().into());
+        if !goes_on {
+            break;
         }
     }
-    hits.keep_best();
-    Ok(hits.all)
+    Ok(())
 }

@@ -5,6 +5,7 @@ use super::groups::{Consumer, Group, Pending};
 use super::held::Stream;
 use super::id::{Id, end, parse, parse_all, shown, start};
 use crate::kv::answer::{Answer, Fault};
+use crate::kv::flow::Shape;
 use crate::kv::keys::{Entry, Gathered, Ground, Keys};
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
@@ -83,10 +84,10 @@ pub(super) fn xpending(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
             }
             let name = names.get(&pending.consumer).cloned().unwrap_or_default();
             let one = vec![shown(id), Reply::Bulk(name), count(waits), count(pending.deliveries)];
-            Ok(found.push(Reply::Array(one)) && (found.len() as u64) < most)
+            Ok(found.push(Reply::Array(one)) && found.len() < most)
         })?;
     }
-    Ok(Reply::Array(found.finish()?))
+    found.reply(Shape::Array)
 }
 
 fn summary(stream: &Stream<'_>, group: Group) -> Answer {
@@ -199,7 +200,7 @@ pub(super) fn xclaim(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     // Clocks differ: what lies in the future was just now.
     let time = time.and_then(|time| u64::try_from(time).ok()).filter(|time| *time <= now);
     let has_room = only_ids || {
-        let mut found = Gathered::new(ground);
+        let mut found = Gathered::kept(ground);
         for id in &ids {
             if !stream.entry(*id)?.is_none_or(|entry| found.push(entry)) {
                 break;
@@ -260,7 +261,7 @@ pub(super) fn xautoclaim(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let now = ground.time().0;
     // What is looked at is chosen before anything changes.
     let (mut chosen, mut next, mut looks) = (Vec::new(), 0, most.saturating_mul(LOOKS_EACH));
-    let mut found = Gathered::new(ground);
+    let mut found = Gathered::kept(ground);
     stream.each_pending(group, None, from, &mut |id, pending| {
         if looks == 0 || chosen.len() as u64 >= most {
             next = id;

@@ -1,7 +1,8 @@
 //! A stream in the hand: its entries, in the order of their ids.
 
 use super::id::{Id, id_of, shown};
-use crate::kv::answer::{DamagedRow, Fault};
+use crate::kv::answer::{Answer, DamagedRow, Fault};
+use crate::kv::flow::Shape;
 use crate::kv::keys::{Collection, Entry, Gathered, Ground, Kind};
 use crate::kv::reply::Reply;
 use crate::kv::tree::{put_text, text};
@@ -136,10 +137,10 @@ impl<'a> Stream<'a> {
     }
 
     /// The entries of an interval, as clients see them.
-    pub(super) fn list(&self, span: Span) -> Result<Vec<Reply>, Fault> {
+    pub(super) fn list(&self, span: Span) -> Answer {
         let mut found = Gathered::new(self.ground);
         self.read(span, &mut found, |_| {})?;
-        found.finish()
+        found.reply(Shape::Array)
     }
 
     /// Deletes an entry; whether it was there.

@@ -7,7 +7,8 @@ use super::id::{Id, shown};
 use super::members::group_of;
 use super::progress::Course;
 use crate::kv::answer::{Answer, Fault};
-use crate::kv::keys::{Entry, Ground, Keys};
+use crate::kv::flow::{ALL_READS_LEVEL, Shape};
+use crate::kv::keys::{Entry, Gathered, Ground, Keys};
 use crate::kv::reply::{Reply, ReplyError};
 use bytes::Bytes;
 
@@ -88,14 +89,16 @@ pub(super) fn stream(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     if let Some(most) = full {
         let most = if most == 0 { u64::MAX } else { most };
         let span = Span { from: 0, to: Id::MAX, back: false, most };
-        fields.push(("entries", Reply::Array(stream.list(span)?)));
+        fields.push(("entries", stream.list(span)?));
         let groups = stream.groups()?.into_iter();
         let groups = groups.map(|(name, group)| full_group(&stream, name, group, most));
-        fields.push(("groups", Reply::Array(groups.collect::<Result<_, Fault>>()?)));
+        fields.push(("groups", listed(ground, groups)?));
     } else {
         let edge = |back| {
             let span = Span { from: 0, to: Id::MAX, back, most: 1 };
-            Ok::<_, Fault>(stream.list(span)?.pop().unwrap_or(Reply::Nil))
+            let mut found = Gathered::kept(ground);
+            stream.read(span, &mut found, |_| {})?;
+            Ok::<_, Fault>(found.finish()?.pop().unwrap_or(Reply::Nil))
         };
         fields.push(("groups", count(stream.count_groups()?)));
         fields.push(("first-entry", edge(false)?));
@@ -105,37 +108,52 @@ pub(super) fn stream(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     Ok(Reply::Map(fields.collect()))
 }
 
+/// A list of what has long lists itself: no more than fits, unless those go to an outlet.
+fn listed(ground: &dyn Ground, items: impl Iterator<Item = Answer>) -> Answer {
+    let is_bounded = ground.outlet().is_none() && ground.level() >= ALL_READS_LEVEL;
+    let (mut all, mut bytes) = (Vec::new(), 0);
+    for item in items {
+        let item = item?;
+        bytes += item.bytes();
+        if is_bounded && bytes > ground.room() {
+            return Err(ReplyError::reply_too_large().into());
+        }
+        all.push(item);
+    }
+    Ok(Reply::Array(all))
+}
+
 fn full_group(stream: &Stream<'_>, name: Bytes, group: Group, most: u64) -> Answer {
     let names = stream.names(group)?;
-    let mut pending = Vec::new();
+    let mut pending = Gathered::once_unbounded(stream.ground);
     stream.each_pending(group, None, 0, &mut |id, one| {
         let name = names.get(&one.consumer).cloned().unwrap_or_default();
         let parts = vec![shown(id), Reply::Bulk(name), count(one.time), count(one.deliveries)];
-        pending.push(Reply::Array(parts));
-        Ok((pending.len() as u64) < most)
+        Ok(pending.push(Reply::Array(parts)) && pending.len() < most)
     })?;
-    let mut consumers = Vec::new();
-    for (name, consumer) in stream.consumers(group)? {
-        let mut own = Vec::new();
+    let pending = pending.reply(Shape::Array)?;
+    let consumers = stream.consumers(group)?.into_iter().map(|(name, consumer)| {
+        let mut own = Gathered::once_unbounded(stream.ground);
         stream.each_pending(group, Some(consumer.number), 0, &mut |id, one| {
-            own.push(Reply::Array(vec![shown(id), count(one.time), count(one.deliveries)]));
-            Ok((own.len() as u64) < most)
+            let parts = vec![shown(id), count(one.time), count(one.deliveries)];
+            Ok(own.push(Reply::Array(parts)) && own.len() < most)
         })?;
-        consumers.push(map([
+        Ok(map([
             ("name", Reply::Bulk(name)),
             ("seen-time", count(consumer.seen)),
             ("active-time", signed(consumer.active)),
             ("pel-count", count(stream.count_pending(group, Some(consumer.number))?)),
-            ("pending", Reply::Array(own)),
-        ]));
-    }
+            ("pending", own.reply(Shape::Array)?),
+        ]))
+    });
+    let consumers = listed(stream.ground, consumers)?;
     Ok(map([
         ("name", Reply::Bulk(name)),
         ("last-delivered-id", shown(group.last)),
         ("entries-read", group.read.map_or(Reply::Nil, count)),
         ("lag", Course::of(stream)?.lag(group).map_or(Reply::Nil, Reply::Integer)),
         ("pel-count", count(stream.count_pending(group, None)?)),
-        ("pending", Reply::Array(pending)),
-        ("consumers", Reply::Array(consumers)),
+        ("pending", pending),
+        ("consumers", consumers),
     ]))
 }

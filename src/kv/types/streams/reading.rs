@@ -133,7 +133,7 @@ pub(super) fn xread(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         if stream.edge(true)?.is_none_or(|top| top <= behind) {
             continue;
         }
-        let entries = Reply::Array(stream.list(Span::behind(behind, request.most))?);
+        let entries = stream.list(Span::behind(behind, request.most))?;
         bytes += entries.bytes();
         if bytes > ground.room() {
             return Err(ReplyError::reply_too_large().into());
@@ -219,7 +219,7 @@ fn share(
 ) -> Result<Share, Fault> {
     let mut share = Share { from, ids: Vec::new(), entries: Vec::new() };
     let Some(group) = stream.group(group)? else { return Ok(share) };
-    let mut found = Gathered::new(stream.ground);
+    let mut found = Gathered::kept(stream.ground);
     match from {
         From::News => {
             stream.read(Span::behind(group.last, most), &mut found, |id| share.ids.push(id))?;
@@ -235,7 +235,7 @@ fn share(
                 // It was deleted meanwhile.
                 let gone = || Reply::Array(vec![shown(id), Reply::NilArray]);
                 let goes_on = found.push(entry.unwrap_or_else(gone));
-                Ok(goes_on && (found.len() as u64) < most)
+                Ok(goes_on && found.len() < most)
             })?;
         }
     }

@@ -159,7 +159,7 @@ fn range(keys: &mut dyn Keys, words: &[Bytes], back: bool) -> Answer {
     match Stream::find(entry, ground)? {
         None => Ok(Reply::Array(Vec::new())),
         Some(_) if most == 0 => Ok(Reply::NilArray),
-        Some(stream) => Ok(Reply::Array(stream.list(Span { from, to, back, most })?)),
+        Some(stream) => stream.list(Span { from, to, back, most }),
     }
 }
 

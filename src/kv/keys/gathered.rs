@@ -1,0 +1,92 @@
+//! The elements of a reply: no more of them than fit, and none if they go to an outlet.
+
+use super::ground::Ground;
+use crate::kv::answer::{Answer, Fault};
+use crate::kv::flow::{ALL_READS_LEVEL, Head, Outlet, Shape};
+use crate::kv::reply::{Reply, ReplyError};
+
+/// See the module's first lines.
+pub(in crate::kv) struct Gathered<'a> {
+    outlet: Option<&'a dyn Outlet>,
+    heap: Heap,
+    room: usize,
+}
+
+/// What was gathered while something else was in the hand.
+#[derive(Default)]
+pub(in crate::kv) struct Heap {
+    replies: Vec<Reply>,
+    bytes: usize,
+    /// Also those that went to the outlet.
+    count: u64,
+}
+
+impl<'a> Gathered<'a> {
+    /// Of elements that are kept, to be looked at with [`Gathered::finish`].
+    pub(in crate::kv) fn kept(ground: &'a dyn Ground) -> Self {
+        Self { outlet: None, heap: Heap::default(), room: ground.room() }
+    }
+
+    /// Of a list that stands in the reply as [`Gathered::reply`] gives it.
+    pub(in crate::kv) fn new(ground: &'a dyn Ground) -> Self {
+        Self::go_on(ground, Heap::default())
+    }
+
+    /// The same of one that entries of older clusters gather whole, whatever it takes.
+    pub(in crate::kv) fn once_unbounded(ground: &'a dyn Ground) -> Self {
+        let room = if ground.level() >= ALL_READS_LEVEL { ground.room() } else { usize::MAX };
+        Self { room, ..Self::new(ground) }
+    }
+
+    pub(in crate::kv) fn go_on(ground: &'a dyn Ground, heap: Heap) -> Self {
+        Self { outlet: ground.outlet(), heap, room: ground.room() }
+    }
+
+    /// To [go on](Self::go_on) later.
+    pub(in crate::kv) fn pause(self) -> Heap {
+        self.heap
+    }
+
+    /// Whether there is room for more.
+    pub(in crate::kv) fn push(&mut self, reply: Reply) -> bool {
+        self.heap.count += 1;
+        if let Some(outlet) = self.outlet {
+            return outlet.take(reply);
+        }
+        self.heap.bytes = self.heap.bytes.saturating_add(reply.bytes());
+        self.heap.replies.push(reply);
+        self.heap.bytes <= self.room
+    }
+
+    pub(in crate::kv) fn len(&self) -> u64 {
+        self.heap.count
+    }
+
+    pub(in crate::kv) fn finish(self) -> Result<Vec<Reply>, Fault> {
+        if self.heap.bytes > self.room {
+            return Err(ReplyError::reply_too_large().into());
+        }
+        Ok(self.heap.replies)
+    }
+
+    /// The list, or the gap that stands for it.
+    pub(in crate::kv) fn reply(self, shape: Shape) -> Answer {
+        if self.outlet.is_some() && self.len() > 0 {
+            return Ok(Reply::Begins(Head { shape, elements: self.len() }));
+        }
+        let items = self.finish()?;
+        Ok(match shape {
+            Shape::Array | Shape::Text => Reply::Array(items),
+            Shape::Set => Reply::Set(items),
+            Shape::Map => Reply::Map(paired(items)),
+            Shape::Pairs => Reply::Pairs(paired(items)),
+            Shape::Lists => Reply::Lists(paired(items)),
+        })
+    }
+}
+
+/// Every two of them.
+fn paired(items: Vec<Reply>) -> Vec<(Reply, Reply)> {
+    let mut items = items.into_iter();
+    std::iter::from_fn(|| Some((items.next()?, items.next()?))).collect()
+}

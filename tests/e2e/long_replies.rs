@@ -1,0 +1,89 @@
+//! Reads have no limit on their reply: what is too large for one answer comes all the same.
+
+use std::thread;
+
+use crate::cluster::Cluster;
+use crate::gate;
+use crate::nodes::NODES;
+use crate::outside::{Redis, text};
+use crate::reply::Reply;
+use crate::resp::{Client, request};
+
+/// With so many elements of [`element`] a collection is larger than one answer may be.
+const ELEMENTS: usize = 70;
+
+fn element(number: usize) -> String {
+    format!("{:03}{}", number * 37 % ELEMENTS, "e".repeat(1_000_000))
+}
+
+/// A collection in database 3, of which `line` adds one element.
+fn fill(client: &mut Client, line: &str) {
+    assert!(client.line("SELECT 3").is_ok());
+    for number in 0..ELEMENTS {
+        let line = line.replace('#', &(number + 1).to_string()).replace('$', &element(number));
+        assert!(!client.command(&Vec::from_iter(line.split(' '))).is_error());
+    }
+}
+
+fn pipeline(client: &mut Client, lines: &[&str]) -> Vec<Reply> {
+    let one = |line: &&str| request(&Vec::from_iter(line.split(' ').map(str::as_bytes)));
+    client.send(&Vec::from_iter(lines.iter().flat_map(one))).expect("it is taken");
+    lines.iter().map(|_| client.read().expect("a reply")).collect()
+}
+
+#[test]
+fn what_is_too_large_for_one_answer_comes_as_from_redis() {
+    let Some(redis) = Redis::start() else { return };
+    let cluster = Cluster::start_plain(gate::half());
+    let mut both = [cluster.client(2), Client::connect(&redis.address).expect("it listens")];
+    for client in &mut both {
+        fill(client, "XADD stream #-1 field $");
+        fill(client, "ZADD sorted # $");
+    }
+    for lines in [
+        &["XREAD STREAMS none stream 0 0", "PING"][..],
+        &["SET before 1", "SORT sorted ALPHA DESC LIMIT 1 68", "GET before"],
+        &["HELLO 3"],
+        &["XREAD BLOCK 0 STREAMS stream stream $ 0", "DEL stream"],
+        &["ZUNION 1 sorted WEIGHTS -1 WITHSCORES", "PING"],
+    ] {
+        let [ours, theirs] = both.each_mut().map(|client| pipeline(client, lines));
+        assert!(ours == theirs || lines == ["HELLO 3"], "{lines:?}: {:.200}", ours[0].to_string());
+    }
+    // Redis has no other way to tell whether a dump is whole.
+    let [ours, theirs] = &mut both;
+    let Reply::Bulk(dump) = ours.line("DUMP sorted") else { panic!("no dump") };
+    assert!(theirs.try_command(&[b"RESTORE", b"copy", b"0", &dump]).expect("a reply").is_ok());
+    assert_eq!(theirs.line("ZINTERCARD 2 copy sorted"), Reply::Integer(ELEMENTS as i64));
+
+    let replies = pipeline(ours, &["ZRANGE sorted 0 -1", "DEL sorted"]);
+    let refusal = format!("{:.200}", replies[0].to_string());
+    assert!(refusal.contains("writes follow"), "it would have seen the DEL: {refusal}");
+}
+
+#[test]
+fn a_reply_that_has_begun_comes_whole_though_the_lead_moves() {
+    // Far more than the sockets hold.
+    let elements = || (0..20).map(element);
+    let cluster = Cluster::start_plain(gate::whole());
+    let mut writer = cluster.client(1);
+    for element in elements() {
+        assert!(!writer.command(&["RPUSH", "list", &element]).is_error());
+    }
+    let mut readers = [1, 2, 3].map(|node| cluster.client(node));
+    for reader in &mut readers {
+        reader.send(&request(&[b"LRANGE", b"list", b"0", b"-1"])).expect("it is taken");
+        reader.await_reply().expect("it begins");
+    }
+    assert_eq!(writer.line("DEL list"), Reply::Integer(1));
+    let next = cluster.status().group(1).leader.expect("somebody leads") % NODES + 1;
+    let moved = cluster.ctl(&["leader", "transfer", "1", &next.to_string()]);
+    assert!(moved.status.success(), "{}", text(&moved));
+    let list = Reply::Array(elements().map(|element| Reply::Bulk(element.into())).collect());
+    // Together: who takes nothing for long is let go.
+    thread::scope(|scope| {
+        for reader in &mut readers {
+            scope.spawn(|| assert!(reader.read().expect("all of it") == list, "another list"));
+        }
+    });
+}
