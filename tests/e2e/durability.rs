@@ -112,6 +112,16 @@ fn value(writer: usize, number: u64) -> String {
     format!("{writer}.{number}.{}", "x".repeat(40))
 }
 
+/// Until so many more are done.
+fn wait_for_writes(done: &AtomicU64, more: u64, when: &str) {
+    let deadline = Instant::now() + Duration::from_secs(30);
+    let enough = done.load(Ordering::Relaxed) + more;
+    while done.load(Ordering::Relaxed) < enough {
+        assert!(Instant::now() < deadline, "no writes for 30 s {when}");
+        thread::sleep(Duration::from_millis(20));
+    }
+}
+
 /// Writes while `disturb` does its worst, then checks every key from every node.
 fn write_and_check(cluster: &mut Cluster, rounds: usize, disturb: impl Fn(&mut Cluster, usize)) {
     let mut writers: Vec<Writer> =
@@ -126,19 +136,10 @@ fn write_and_check(cluster: &mut Cluster, rounds: usize, disturb: impl Fn(&mut C
             }
             let ended = stop.at_end();
             thread::sleep(Duration::from_millis(800));
-            let before = done.load(Ordering::Relaxed);
-            assert!(before > 0, "nothing was written before the kill of round {round}");
+            wait_for_writes(&done, 1, &format!("before the kill of round {round}"));
             disturb(cluster, round);
             // Writes succeed again, on their own.
-            let deadline = Instant::now() + Duration::from_secs(30);
-            let after = done.load(Ordering::Relaxed);
-            while done.load(Ordering::Relaxed) < after + 200 {
-                assert!(
-                    Instant::now() < deadline,
-                    "no writes 30 s after the kill of round {round}"
-                );
-                thread::sleep(Duration::from_millis(20));
-            }
+            wait_for_writes(&done, 200, &format!("after the kill of round {round}"));
             drop(ended);
         });
         cluster.wait_until_whole(Duration::from_secs(60));
@@ -160,7 +161,7 @@ fn write_and_check(cluster: &mut Cluster, rounds: usize, disturb: impl Fn(&mut C
 
 #[test]
 fn kill_of_a_random_node() {
-    let mut cluster = Cluster::start_with(gate::whole(), &["--restart"]);
+    let mut cluster = Cluster::start_with(gate::half(), &["--restart"]);
     let rounds = scale::pick(20, 4);
     write_and_check(&mut cluster, rounds, |cluster, round| {
         let node = if round % 2 == 0 {
@@ -179,7 +180,7 @@ fn kill_of_a_random_node() {
 
 #[test]
 fn kill_of_all_nodes_at_once() {
-    let mut cluster = Cluster::start_with(gate::whole(), &[]);
+    let mut cluster = Cluster::start();
     let rounds = scale::pick(20, 3);
     write_and_check(&mut cluster, rounds, |cluster, _| {
         cluster.kill_all();

@@ -8,7 +8,6 @@ use serde_json::Value;
 
 use crate::cluster::Cluster;
 use crate::counting::{COUNTERS, Tally, check, count, nobody_saw_an_error};
-use crate::gate;
 use crate::moves::adds_up;
 use crate::newcomer::{LIMIT, Newcomer, ran, wait_for_table};
 use crate::nodes::Nodes;
@@ -46,7 +45,7 @@ fn goes(nodes: &Nodes, id: &str) {
 
 #[test]
 fn elastic_three_to_five_one_drained_one_replaced_for_good() {
-    let cluster = Cluster::start_with(gate::whole(), &[]);
+    let cluster = Cluster::start();
     cluster.wait_until_whole(LIMIT);
     let nodes: &Nodes = &cluster;
     write_all(nodes);

@@ -1,6 +1,9 @@
-//! How many tests run at a time. A test that measures time takes the whole machine, others take half of it.
+//! How many tests run at a time. A test takes the whole machine if a busy neighbour would spoil
+//! what it asserts; others take half of it.
 
 use std::sync::{Condvar, Mutex};
+
+use crate::scale;
 
 const PLACES: usize = 2;
 
@@ -18,6 +21,11 @@ pub(crate) fn half() -> Permit {
 /// Waits until nothing else runs.
 pub(crate) fn whole() -> Permit {
     take(PLACES)
+}
+
+/// For a test whose figures count only at full size: then nothing else runs.
+pub(crate) fn by_size() -> Permit {
+    take(scale::pick(PLACES, 1))
 }
 
 fn take(places: usize) -> Permit {

@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::Read;
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -12,11 +11,11 @@ use serde_json::Value;
 
 use crate::cluster::Cluster;
 use crate::counting::{COUNTERS, Tally, check, count, nobody_saw_an_error};
-use crate::gate;
 use crate::metrics::samples;
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::reply::Reply;
+use crate::stop::Stop;
 
 const WRITERS: usize = 6;
 
@@ -57,17 +56,18 @@ pub(crate) fn adds_up(nodes: &Nodes, keys: usize) {
 
 #[test]
 fn buckets_move_while_they_are_written_and_nobody_sees_an_error() {
-    let cluster = Cluster::start_alone();
+    let cluster = Cluster::start();
     cluster.wait_until_whole(Duration::from_secs(30));
     let nodes: &Nodes = &cluster;
-    let stop = AtomicBool::new(false);
+    let stop = Stop::new();
     let tallies: Vec<Tally> = thread::scope(|scope| {
         let writers: Vec<_> = (0..WRITERS)
             .map(|seed| {
                 let stop = &stop;
-                scope.spawn(move || count(&every_node(nodes), seed, stop))
+                scope.spawn(move || count(&every_node(nodes), seed, stop.flag()))
             })
             .collect();
+        let ended = stop.at_end();
         for _ in 0..3 {
             for words in [
                 &["move", "0-4095", "2"][..],
@@ -83,7 +83,7 @@ fn buckets_move_while_they_are_written_and_nobody_sees_an_error() {
                 ctl(nodes, &args);
             }
         }
-        stop.store(true, Ordering::Relaxed);
+        drop(ended);
         writers.into_iter().map(|writer| writer.join().expect("no writer fails")).collect()
     });
     nobody_saw_an_error(&tallies);
@@ -107,17 +107,18 @@ fn buckets_move_while_they_are_written_and_nobody_sees_an_error() {
 
 #[test]
 fn leaders_die_while_buckets_move_and_nothing_is_lost_or_doubled() {
-    let mut cluster = Cluster::start_with(gate::whole(), &[]);
+    let mut cluster = Cluster::start();
     cluster.wait_until_whole(Duration::from_secs(30));
     let nodes: Nodes = (*cluster).clone();
-    let stop = AtomicBool::new(false);
+    let stop = Stop::new();
     let tallies: Vec<Tally> = thread::scope(|scope| {
         let writers: Vec<_> = (0..WRITERS)
             .map(|seed| {
                 let (stop, nodes) = (&stop, &nodes);
-                scope.spawn(move || count(&every_node(nodes), seed, stop))
+                scope.spawn(move || count(&every_node(nodes), seed, stop.flag()))
             })
             .collect();
+        let ended = stop.at_end();
         for round in 0..6_u16 {
             let words: &[&str] = match round % 3 {
                 0 => &["move", "0-8191", "2"],
@@ -138,7 +139,7 @@ fn leaders_die_while_buckets_move_and_nothing_is_lost_or_doubled() {
             ctl(&nodes, &args);
             cluster.wait_until_whole(Duration::from_secs(60));
         }
-        stop.store(true, Ordering::Relaxed);
+        drop(ended);
         writers.into_iter().map(|writer| writer.join().expect("no writer fails")).collect()
     });
     check(&mut nodes.client(1), &tallies);

@@ -10,6 +10,7 @@ use crate::chance::Chance;
 use crate::cluster::Cluster;
 use crate::counting::{COUNTERS, Tally, check, count, nobody_saw_an_error};
 use crate::ctl;
+use crate::gate;
 use crate::metrics::samples;
 use crate::moves::{adds_up, ctl, every_node, shares};
 use crate::nodes::{NODES, Nodes};
@@ -204,7 +205,7 @@ fn a_limited_move_keeps_to_its_rate_and_writers_go_on() {
     let bytes = (keys * VALUE_BYTES as u64) as f64;
     let rate: u64 = scale::pick(20_000_000, 4_000_000);
     let megabytes_per_second = |took: Duration| bytes / 1e6 / took.as_secs_f64();
-    let cluster = Cluster::start_alone();
+    let cluster = Cluster::start_with(gate::by_size(), &[]);
     cluster.wait_until_whole(LIMIT);
     let nodes: &Nodes = &cluster;
     assert!(all_moved(nodes, "1", LIMIT));

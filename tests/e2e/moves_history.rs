@@ -8,7 +8,6 @@ use std::time::{Duration, Instant};
 
 use crate::chance::Chance;
 use crate::cluster::Cluster;
-use crate::gate;
 use crate::hand::{Hand, LIFE};
 use crate::ledger::Ledger;
 use crate::metrics::samples;
@@ -163,7 +162,7 @@ impl Nemesis {
 #[test]
 fn moves_joins_and_leaves_lose_and_double_nothing_while_leaders_die() {
     let (size, seed) = (size(), any_seed());
-    let mut cluster = Cluster::start_with(gate::whole(), &[]);
+    let mut cluster = Cluster::start();
     cluster.wait_until_whole(LIMIT);
     ctl(&cluster, &["group", "create", &THIRD.to_string(), "--wait"]);
     let nodes: Nodes = (*cluster).clone();

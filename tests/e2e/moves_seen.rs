@@ -220,7 +220,7 @@ fn moves_and_watch_tell_as_json() {
 #[test]
 fn one_stuck_move_blocks_no_other() {
     const KEYS: usize = 100;
-    let mut cluster = Cluster::start_alone();
+    let mut cluster = Cluster::start();
     cluster.wait_until_whole(LIMIT);
     let nodes: Nodes = (*cluster).clone();
     // A group with a single replica, which is gone with its node.
@@ -341,7 +341,7 @@ fn ports_agree(nodes: &Nodes, group: u64) {
 #[test]
 fn the_cluster_port_follows_a_move() {
     const CLIENTS: usize = 3;
-    let cluster = Cluster::start_alone();
+    let cluster = Cluster::start();
     let nodes: &Nodes = &cluster;
     nodes.wait_until_whole(LIMIT);
     nodes.wait_for_status("two nodes lead the groups", LIMIT, |status| {

@@ -96,7 +96,7 @@ fn sides(nodes: &Nodes, bucket: u16) -> (u64, u64) {
 #[test]
 fn a_bucket_of_many_megabytes_moves_whole_in_little_memory() {
     let mib: u64 = scale::pick(2_048, 24);
-    let cluster = Cluster::start_with(gate::whole(), &[]);
+    let cluster = Cluster::start_with(gate::by_size(), &[]);
     cluster.wait_until_whole(LIMIT);
     let keys = mib * MIB / VALUE_BYTES as u64;
     write_all(&cluster, keys);
@@ -131,7 +131,7 @@ fn a_bucket_of_many_megabytes_moves_whole_in_little_memory() {
 #[test]
 fn all_empty_buckets_move_in_few_entries() {
     const ALL: u64 = 16_384;
-    let cluster = Cluster::start_with(gate::whole(), &[]);
+    let cluster = Cluster::start_with(gate::by_size(), &[]);
     cluster.wait_until_whole(LIMIT);
     ctl(&cluster, &["move", "0-16383", "2", "--wait"]);
     let log = |group: u64| cluster.status().group(group).commit();

@@ -102,13 +102,15 @@ impl Nodes {
         }
     }
 
-    /// Waits until every group has a leader and every replica has applied what is committed now.
+    /// Waits until every group has a leader and every replica has joined it and applied what is
+    /// committed now.
     pub(crate) fn wait_until_whole(&self, limit: Duration) -> Status {
         let all = usize::from(NODES);
         self.wait_for_status("all replicas have caught up", limit, |status| {
             status.groups.iter().all(|group| {
                 group.leader.is_some()
                     && group.replicas.len() == all
+                    && group.replicas.iter().all(|replica| replica.role != "joining")
                     // Entries may be committed while we look; nearly all is enough to call it whole.
                     && group.replicas.iter().all(|replica| replica.applied + 200 >= group.commit())
             })

@@ -6,7 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
-use crate::gate;
+use crate::gate::{self, Permit};
 use crate::helpers::{GROUP, LIMIT, help, leader, places};
 use crate::metrics::samples;
 use crate::nodes::Nodes;
@@ -20,8 +20,8 @@ const VALUE_BYTES: usize = 64 * 1024;
 const VALUES: usize = 512;
 
 /// Four nodes, of which the last one named observes.
-fn start() -> (Cluster, u16) {
-    let cluster = Cluster::start_wide(gate::whole(), 4, 3);
+fn start(permit: Permit) -> (Cluster, u16) {
+    let cluster = Cluster::start_wide(permit, 4, 3);
     let (_, others) = places(&cluster);
     (cluster, others[0])
 }
@@ -67,7 +67,7 @@ fn forwarded(cluster: &Nodes, node: u16) -> f64 {
 
 #[test]
 fn an_observer_reads_what_was_written_a_moment_ago() {
-    let (cluster, observer) = start();
+    let (cluster, observer) = start(gate::whole());
     let mut client = cluster.client(observer);
     for n in 0..200 {
         assert!(client.command(&["SET", &format!("old:{n}"), &n.to_string()]).is_ok());
@@ -100,7 +100,7 @@ fn an_observer_reads_what_was_written_a_moment_ago() {
 
 #[test]
 fn an_observer_dies_unnoticed_and_leaves_its_space_when_it_goes() {
-    let (mut cluster, observer) = start();
+    let (mut cluster, observer) = start(gate::half());
     add(&cluster, observer);
     let value = "v".repeat(VALUE_BYTES);
     let through = leader(&cluster.status());

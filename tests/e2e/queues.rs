@@ -2,7 +2,7 @@
 //!
 //! With `ERAFT_FULL=1` for as many minutes as `ERAFT_MINUTES` says (30), and with a hundred of each.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -14,6 +14,7 @@ use crate::process::resident_bytes;
 use crate::reply::Reply;
 use crate::resp::Client;
 use crate::scale;
+use crate::stop::Stop;
 
 const QUEUE: &[u8] = b"jobs";
 /// So many jobs may wait before producers pause.
@@ -61,10 +62,10 @@ impl Roamer<'_> {
     }
 }
 
-fn produce(mut client: Roamer<'_>, number: u64, stop: &AtomicBool) -> Tally {
+fn produce(mut client: Roamer<'_>, number: u64, stop: &Stop) -> Tally {
     let mut tally = Tally::default();
     let mut job = number << 40;
-    while !stop.load(Relaxed) {
+    while !stop.told() {
         match client.ask(&[b"LPUSH", QUEUE, job.to_string().as_bytes()]) {
             Some(Reply::Integer(waiting)) => {
                 tally.sure.push(job);
@@ -81,10 +82,10 @@ fn produce(mut client: Roamer<'_>, number: u64, stop: &AtomicBool) -> Tally {
     tally
 }
 
-fn consume(mut client: Roamer<'_>, is_over: &AtomicBool, done: &AtomicU64) -> Tally {
+fn consume(mut client: Roamer<'_>, is_over: &Stop, done: &AtomicU64) -> Tally {
     let mut tally = Tally::default();
     loop {
-        let was_over = is_over.load(Relaxed);
+        let was_over = is_over.told();
         match client.ask(&[b"BRPOP", QUEUE, b"1"]) {
             Some(Reply::Array(found)) => {
                 tally.sure.push(found[1].text().parse().expect("the number of a job"));
@@ -99,10 +100,10 @@ fn consume(mut client: Roamer<'_>, is_over: &AtomicBool, done: &AtomicU64) -> Ta
 
 /// Lets jobs flow for so long; every now and then the node that leads dies and comes back.
 fn flow(length: Duration, kill_every: Option<Duration>) {
-    let mut cluster = Cluster::start_with(gate::whole(), &[]);
+    let mut cluster = Cluster::start_with(gate::by_size(), &[]);
     let addresses: Vec<String> = (1..=NODES).map(|node| cluster.plain(node)).collect();
     let clients = scale::pick(100, 20);
-    let (stop, is_over, done) = (AtomicBool::new(false), AtomicBool::new(false), AtomicU64::new(0));
+    let (stop, is_over, done) = (Stop::new(), Stop::new(), AtomicU64::new(0));
     let (stop, is_over, done, addresses) = (&stop, &is_over, &done, &addresses);
     let roamer = |at| Roamer { addresses, at, step: 1 + at / addresses.len() % 2, client: None };
     let (produced, consumed) = thread::scope(|scope| {
@@ -112,6 +113,7 @@ fn flow(length: Duration, kill_every: Option<Duration>) {
         let consumers: Vec<_> = (0..clients)
             .map(|number| scope.spawn(move || consume(roamer(number), is_over, done)))
             .collect();
+        let (stops, ends) = (stop.at_end(), is_over.at_end());
         let (began, mut kills) = (Instant::now(), 0);
         let mut before = (0, Duration::ZERO);
         for part in 1..=PARTS {
@@ -137,10 +139,10 @@ fn flow(length: Duration, kill_every: Option<Duration>) {
             outside::say(&format!("{seconds} s: {rate:.0} jobs/s, {memory:?} MiB, {disk} on disk"));
             before = (now, at);
         }
-        stop.store(true, Relaxed);
+        drop(stops);
         let produced: Vec<Tally> =
             producers.into_iter().map(|one| one.join().expect("a producer")).collect();
-        is_over.store(true, Relaxed);
+        drop(ends);
         let consumed: Vec<Tally> =
             consumers.into_iter().map(|one| one.join().expect("a consumer")).collect();
         (produced, consumed)

@@ -11,12 +11,12 @@ use eraft::rdb::{DumpFile, Part, RdbError, Record, read_value};
 use eraft::shard::bucket_of;
 
 use crate::cluster::Cluster;
+use crate::ctl;
 use crate::dumps::{assert_same, client, fill};
 use crate::outside::{Redis, text};
 use crate::resp::Client;
 use crate::scale::pick;
 use crate::stop::Stop;
-use crate::{ctl, gate};
 
 fn path(path: &Path) -> &str {
     path.to_str().expect("a plain name")
@@ -56,7 +56,7 @@ fn apart(writer: usize) -> [String; 2] {
 #[test]
 fn what_was_done_after_something_else_is_never_there_without_it() {
     let rounds = pick(100, 8);
-    let cluster = Cluster::start_with(gate::half(), &[]);
+    let cluster = Cluster::start();
     let folder = tempfile::tempdir().expect("a temporary folder");
     let (stop, writes) = (Stop::new(), AtomicU64::new(0));
     let writers = 8;
@@ -136,8 +136,7 @@ fn assert_all_same(one: &mut Client, other: &mut Client) {
 
 #[test]
 fn a_backup_is_loaded_by_redis_and_by_any_cluster() {
-    // For two clusters.
-    let cluster = Cluster::start_with(gate::whole(), &[]);
+    let cluster = Cluster::start();
     let mut ours = client(&cluster.plain(1));
     fill(&mut ours, 5);
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -89,7 +89,7 @@ fn idle_groups_sleep_and_those_of_a_dead_node_find_other_leaders() {
 
 #[test]
 fn a_node_that_is_stopped_loses_its_leads_and_does_no_harm_when_it_goes_on() {
-    let cluster = Cluster::start_with(gate::whole(), &["--groups", "40"]);
+    let cluster = Cluster::start_with(gate::half(), &["--groups", "40"]);
     let everybody: Vec<u16> = (1..=NODES).collect();
     write_everywhere(&cluster, 1, "first");
     wait_until("all groups sleep", Duration::from_secs(90), || all_sleep(&cluster, &everybody));

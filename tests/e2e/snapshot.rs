@@ -24,7 +24,7 @@ const CUT: Duration = Duration::from_secs(6);
 
 #[test]
 fn a_snapshot_goes_on_after_its_link_was_cut() {
-    let mut cluster = Cluster::start_with(gate::whole(), &["--snapshot-rate", RATE]);
+    let mut cluster = Cluster::start_with(gate::half(), &["--snapshot-rate", RATE]);
     let status = cluster.wait_until_whole(Duration::from_secs(30));
     let mut client = cluster.client(1);
     assert!(client.command(&["SET", &key(0), "first"]).is_ok());

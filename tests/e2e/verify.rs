@@ -4,13 +4,13 @@ use crate::cluster::Cluster;
 use crate::nodes::Nodes;
 use crate::outside;
 use crate::reply::Reply;
+use crate::stop::Stop;
 use eraft::shard::bucket_of;
 use eraft::store::state::{Batch, FjallOptions, FjallStore, StateStore};
 use serde_json::{Value, json};
 use std::path::Path;
 use std::process::Output;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 
 const KEY: &str = "tampered";
@@ -50,25 +50,24 @@ fn replicas_are_compared_while_clients_write_and_one_that_differs_is_named() {
     let mut cluster = Cluster::start();
     let mut client = cluster.client(1);
     assert!(client.try_command(&[b"SET", KEY.as_bytes(), VALUE]).expect("a reply").is_ok());
-    let is_over = AtomicBool::new(false);
+    let stop = Stop::new();
     let outputs: Vec<Output> = thread::scope(|scope| {
         for node in 1..=2 {
-            let (mut client, is_over) = (cluster.client(node), &is_over);
+            let (mut client, stop) = (cluster.client(node), &stop);
             scope.spawn(move || {
                 for at in 0.. {
                     let at = format!("{at}");
                     for line in [["SADD", "set", &at], ["RPUSH", "list", &at], ["SET", &at, "v"]] {
                         assert!(!client.command(&line).is_error());
                     }
-                    if is_over.load(Ordering::Relaxed) {
+                    if stop.told() {
                         return;
                     }
                 }
             });
         }
-        let outputs = (0..5).map(|_| verify(&cluster)).collect();
-        is_over.store(true, Ordering::Relaxed);
-        outputs
+        let _ends = stop.at_end();
+        (0..5).map(|_| verify(&cluster)).collect()
     });
     for group in outputs.iter().flat_map(|output| said(output, 0)) {
         assert_eq!(group["equal"], json!([1, 2, 3]), "{group}");
