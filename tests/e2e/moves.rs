@@ -54,6 +54,12 @@ pub(crate) fn adds_up(nodes: &Nodes, keys: usize) {
     assert_eq!(counted, keys as u64, "{shown}");
 }
 
+/// Whether a node, since its last start, has sent commands on because their bucket had moved.
+pub(crate) fn somebody_came_late(nodes: &Nodes) -> bool {
+    let sent_on = |node| samples(nodes, node).get("eraft_proxy_redirected_total").copied();
+    (1..=NODES).any(|node| sent_on(node).is_some_and(|count| count > 0.0))
+}
+
 #[test]
 fn buckets_move_while_they_are_written_and_nobody_sees_an_error() {
     let cluster = Cluster::start();
@@ -97,12 +103,7 @@ fn buckets_move_while_they_are_written_and_nobody_sees_an_error() {
     let shown = ctl(nodes, &["moves"]);
     assert_eq!(shown["moves"], Value::Array(Vec::new()), "{shown}");
     assert_eq!(shown["pending"], Value::Array(Vec::new()), "{shown}");
-    let redirected: f64 = (1..=NODES)
-        .map(|node| {
-            samples(nodes, node).get("eraft_proxy_redirected_total").copied().unwrap_or(0.0)
-        })
-        .sum();
-    assert!(redirected > 0.0, "no client ever came too late: nothing was tested");
+    assert!(somebody_came_late(nodes), "no client ever came too late: nothing was tested");
 }
 
 #[test]

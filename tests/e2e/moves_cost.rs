@@ -12,7 +12,7 @@ use crate::counting::{COUNTERS, Tally, check, count, nobody_saw_an_error};
 use crate::ctl;
 use crate::gate;
 use crate::metrics::samples;
-use crate::moves::{adds_up, ctl, every_node, shares};
+use crate::moves::{adds_up, ctl, every_node, shares, somebody_came_late};
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::reply::Reply;
@@ -134,10 +134,7 @@ fn hand_offs_under_load_are_short_and_nobody_sees_an_error() {
     check(&mut nodes.client(2), &tallies);
     adds_up(nodes, COUNTERS + ranges.len());
     assert!(longest < GAP_MAX, "{gaps:?}\n{}", nodes.node_logs());
-    let redirected: f64 = (1..=NODES)
-        .filter_map(|node| samples(nodes, node).get("eraft_proxy_redirected_total").copied())
-        .sum();
-    assert!(redirected > 0.0, "no client ever came too late: nothing was tested");
+    assert!(somebody_came_late(nodes), "no client ever came too late: nothing was tested");
     let paused = |what| {
         let name = format!("eraft_move_pause_seconds_{what}");
         let all = (1..=NODES).flat_map(|node| samples(nodes, node));

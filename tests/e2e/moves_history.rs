@@ -10,8 +10,7 @@ use crate::chance::Chance;
 use crate::cluster::Cluster;
 use crate::hand::{Hand, LIFE};
 use crate::ledger::Ledger;
-use crate::metrics::samples;
-use crate::moves::{adds_up, ctl};
+use crate::moves::{adds_up, ctl, somebody_came_late};
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::reply::Reply;
@@ -87,6 +86,8 @@ struct Nemesis {
     moved_buckets: u64,
     strikes: usize,
     kills: usize,
+    /// A change has made a client come too late.
+    made_late: bool,
 }
 
 impl Nemesis {
@@ -111,6 +112,8 @@ impl Nemesis {
         if kills {
             cluster.wait_until_whole(LIMIT);
         }
+        // Now and not in the end: a node's counters die with it.
+        self.made_late |= somebody_came_late(cluster);
     }
 
     /// Gives a command that moves something; returns it and what it is to move.
@@ -169,7 +172,8 @@ fn moves_joins_and_leaves_lose_and_double_nothing_while_leaders_die() {
     let mut chance = Chance::new(seed, u64::MAX);
     let changes = size.changes(&mut chance);
     let joined = BTreeSet::from([1, 2]);
-    let mut nemesis = Nemesis { chance, joined, moved_buckets: 0, strikes: 0, kills: 0 };
+    let mut nemesis =
+        Nemesis { chance, joined, moved_buckets: 0, strikes: 0, kills: 0, made_late: false };
     let mut hands: Vec<Hand> = (1..=size.clients).map(|number| Hand::new(number, seed)).collect();
     let (mut ledger, mut there) = (Ledger::new(size.keys), BTreeSet::new());
     let mut sent = 0;
@@ -212,10 +216,7 @@ fn moves_joins_and_leaves_lose_and_double_nothing_while_leaders_die() {
         ledger.judged,
     ));
     everything_once(&nodes, &there);
-    let redirected: f64 = (1..=NODES)
-        .filter_map(|node| samples(&nodes, node).get("eraft_proxy_redirected_total").copied())
-        .sum();
-    assert!(redirected > 0.0, "no client ever came too late: nothing was tested");
+    assert!(nemesis.made_late, "no client ever came too late: nothing was tested");
 }
 
 /// These keys are there and no others, each in one group.
