@@ -37,7 +37,7 @@ fn an_old_folder_counts_for_nothing_and_its_node_comes_back_by_itself() {
     }
     let status = cluster.status();
     assert!(status.groups.iter().all(|group| group.voters == [1, 2, 3]), "{status:?}");
-    let said = log_of(&cluster, 3);
+    let said = cluster.log_of(3);
     assert!(said.contains("older than what this node said of it"), "{said}");
     cluster.kill(1);
     everything_is_there(&cluster, 3, "w", 500);
@@ -81,7 +81,7 @@ fn disks_that_were_old_found_a_group_that_is_made_later() {
         put_back(&data);
         cluster.revive(node);
         let deadline = Instant::now() + LIMIT;
-        while !log_of(&cluster, node).contains("the log is whole again") {
+        while !cluster.log_of(node).contains("the log is whole again") {
             assert!(Instant::now() < deadline, "node {node} is unsure\n{}", cluster.node_logs());
             std::thread::sleep(Duration::from_millis(20));
         }
@@ -112,7 +112,7 @@ fn a_whole_cluster_goes_on_from_one_backup() {
     everything_is_there(&cluster, 3, "w", 200);
     write(&cluster, 2, 200..250);
     for node in 1..=NODES {
-        let said = log_of(&cluster, node);
+        let said = cluster.log_of(node);
         assert!(!said.contains("older than what this node said of it"), "{node}: {said}");
     }
 }
@@ -143,16 +143,9 @@ fn is_ready(nodes: &Nodes, node: u16) -> bool {
     TcpStream::connect(nodes.http(node)).is_ok() && nodes.http_get(node, "/readyz").0 == 200
 }
 
-/// All that a node has written since the cluster was made.
-fn log_of(nodes: &Nodes, node: u16) -> String {
-    let folder = nodes.folder.join(format!("node-{node}"));
-    let logs = ["log", "log-revived"].map(|name| fs::read(folder.join(name)).unwrap_or_default());
-    String::from_utf8_lossy(&logs.concat()).into_owned()
-}
-
 fn nobody_floods_the_log(nodes: &Nodes) {
     for node in 1..=NODES {
-        let said = log_of(nodes, node);
+        let said = nodes.log_of(node);
         let errors = said.lines().filter(|line| line.contains("ERROR")).count();
         assert!(errors <= ERRORS_MAX, "node {node} has {errors} errors to tell:\n{said}");
     }

@@ -11,7 +11,7 @@ use crate::outside;
 #[test]
 fn random_datagrams() {
     let cluster = Cluster::shared();
-    let before = cluster.status().leaders();
+    let before = cluster.wait_until_settled().leaders();
     let socket = UdpSocket::bind("127.0.0.1:0").expect("a socket");
     let mut state = 0x1234_5678_9abc_def0u64;
     for round in 0..6000u32 {

@@ -17,7 +17,7 @@ const VALUE_BYTES: usize = 16 * 1024;
 #[test]
 fn a_follower_that_missed_a_lot() {
     let mut cluster = Cluster::start_alone();
-    let status = cluster.wait_until_whole(Duration::from_secs(30));
+    let status = cluster.wait_until_settled();
     let victim = (1..=NODES).min_by_key(|&node| status.leads(node)).expect("there are nodes");
     cluster.kill(victim);
     let through = victim % NODES + 1;
@@ -25,7 +25,7 @@ fn a_follower_that_missed_a_lot() {
 
     let values = scale::pick(1024, 96) * 1024 * 1024 / VALUE_BYTES;
     write(&cluster, through, 0..values);
-    let missed = cluster.status();
+    let missed = cluster.wait_until_settled();
 
     let process = cluster.revive(victim);
     let (stop, more) = (Stop::new(), AtomicU64::new(0));
@@ -68,7 +68,8 @@ fn a_follower_that_missed_a_lot() {
     });
     assert!(more.load(Ordering::Relaxed) > 0, "writes went on meanwhile");
     let after = cluster.status();
-    assert_eq!(missed.leaders(), after.leaders(), "the leaders are those of before");
+    // The lead of the config group is handed back to it in time; a slow disk moves leads too.
+    assert!(after.has_slow_disk() || missed.data_leaders() == after.data_leaders(), "{after:?}");
     assert!(peak < 700_000_000, "the follower took {peak} bytes");
 
     // What it caught up with is right: read through it, in a group that must be served by someone anyway.

@@ -5,8 +5,7 @@ use std::io::{self, Read, Write};
 use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use eraft::ids::NodeId;
 use eraft::net::tls::{Role, create_ca, issue};
@@ -21,17 +20,10 @@ use crate::metrics::samples;
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::process;
+use crate::talk::eventually;
 
 /// At the latest after this time new files are in use, asked or not.
 const LIMIT: Duration = Duration::from_secs(60);
-
-fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
-    let deadline = Instant::now() + LIMIT;
-    while !is_so() {
-        assert!(Instant::now() < deadline, "not within {LIMIT:?}: {what}");
-        thread::sleep(Duration::from_millis(50));
-    }
-}
 
 /// A client of a Redis port with TLS.
 struct Visitor(StreamOwned<ClientConnection, TcpStream>);
@@ -91,12 +83,12 @@ fn a_redis_port_takes_new_certificates_and_keeps_good_ones() {
     );
     let address = cluster.plain(3);
     let enters = |authority: &Path| Visitor::enter(&address, authority).is_ok();
-    wait_until("the node serves", || enters(&old));
+    eventually("the node serves", || enters(&old));
     let mut standing = Visitor::enter(&address, &old).expect("it does");
 
     // Nobody tells the node.
     take(&new);
-    wait_until("new connections see the new certificate", || enters(&new));
+    eventually("new connections see the new certificate", || enters(&new));
     assert!(!enters(&old));
     standing.ping().expect("those that stand go on");
 
@@ -105,14 +97,14 @@ fn a_redis_port_takes_new_certificates_and_keeps_good_ones() {
     process::signal(process, Signal::SIGHUP);
     let log = cluster.folder.join("node-3/log-revived");
     let said = "the Redis ports go on with the certificates that they had";
-    wait_until("it says what is wrong", || {
+    eventually("it says what is wrong", || {
         fs::read_to_string(&log).is_ok_and(|log| log.contains(said) && log.contains("ends before"))
     });
     assert!(enters(&new));
 
     take(&old);
     process::signal(process, Signal::SIGHUP);
-    wait_until("it takes the next ones", || enters(&old));
+    eventually("it takes the next ones", || enters(&old));
     let days = samples(&cluster, 3).into_iter().find(|(name, _)| {
         name.starts_with("eraft_certificate_days_left{") && name.contains("/cert.pem\"")
     });
@@ -121,10 +113,7 @@ fn a_redis_port_takes_new_certificates_and_keeps_good_ones() {
 
 /// How often a node has taken new certificates for its QUIC port.
 fn renewals(nodes: &Nodes, node: u16) -> usize {
-    let folder = nodes.folder.join(format!("node-{node}"));
-    let logs = ["log", "log-revived"].map(|log| fs::read_to_string(folder.join(log)));
-    let count = |log: &String| log.matches("new certificates for the QUIC port").count();
-    logs.iter().flatten().map(count).sum()
+    nodes.log_of(node).matches("new certificates for the QUIC port").count()
 }
 
 /// Replaces files, tells these nodes, and waits until they have taken them.
@@ -135,7 +124,7 @@ fn replace(nodes: &Nodes, told: &[u16], files: impl FnOnce()) {
         process::signal(nodes.process(node), Signal::SIGHUP);
     }
     for (&node, before) in told.iter().zip(before) {
-        wait_until("a node takes new certificates", || renewals(nodes, node) > before);
+        eventually("a node takes new certificates", || renewals(nodes, node) > before);
     }
 }
 

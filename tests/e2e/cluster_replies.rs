@@ -36,6 +36,7 @@ fn masters(client: &mut Client) -> Vec<u16> {
 #[test]
 fn slots_name_the_nodes_that_answer() {
     let cluster = Cluster::shared();
+    cluster.wait_until_settled();
     let ports = masters(&mut cluster.client(1));
     for node in 1..=NODES {
         assert_eq!(masters(&mut cluster.client(node)), ports, "plain port of node {node}");
@@ -67,6 +68,7 @@ fn slots_name_the_nodes_that_answer() {
 #[test]
 fn shards_say_the_same() {
     let cluster = Cluster::shared();
+    cluster.wait_until_settled();
     let ports = masters(&mut cluster.client(1));
     let mut seen = vec![0u16; SLOTS];
     for shard in cluster.client(2).line("CLUSTER SHARDS").items() {
@@ -97,6 +99,7 @@ fn shards_say_the_same() {
 #[test]
 fn nodes_say_the_same() {
     let cluster = Cluster::shared();
+    cluster.wait_until_settled();
     let ports = masters(&mut cluster.client(1));
     let mut ids = BTreeSet::new();
     for node in 1..=NODES {

@@ -9,9 +9,12 @@ use crate::outside;
 /// The built program.
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_eraftctl");
 
+/// Longer than any `--timeout` that a test gives it.
+const LIMIT: Duration = Duration::from_secs(130);
+
 /// Runs it with these arguments to its end.
 pub(crate) fn run(args: &[&str]) -> Output {
-    outside::run(Command::new(PROGRAM).args(args), Duration::from_secs(40))
+    outside::run(Command::new(PROGRAM).args(args), LIMIT)
 }
 
 /// Runs it against a dev cluster's folder.

@@ -1,6 +1,7 @@
 //! What `eraftctl` promises to scripts: exit codes, JSON, deadlines.
 
 use std::net::UdpSocket;
+use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
@@ -8,6 +9,7 @@ use crate::ctl::{self, stdout};
 use crate::nodes::NODES;
 use crate::outside;
 use crate::stop::Stop;
+use crate::talk::eventually;
 
 #[test]
 fn put_get_append_del() {
@@ -48,7 +50,7 @@ fn json_stands_before_or_behind() {
 #[test]
 fn status_says_how_each_group_stands() {
     let cluster = Cluster::shared();
-    let status = cluster.status();
+    let status = cluster.wait_until_settled();
     assert_eq!(status.nodes.len(), usize::from(NODES));
     assert!(status.nodes.iter().all(|node| node.alive), "{status:?}");
     assert!(status.nodes.iter().map(|node| node.id).eq(1..=NODES), "{status:?}");
@@ -157,11 +159,14 @@ fn scan_and_query() {
 fn an_append_is_never_applied_twice() {
     let cluster = Cluster::start_with(crate::gate::half(), &["--restart"]);
     let stop = Stop::new();
-    let mut outcomes: Vec<(String, i32)> = Vec::new();
+    let (mut outcomes, done) = (Vec::new(), AtomicUsize::new(0));
     std::thread::scope(|scope| {
         scope.spawn(|| {
             for round in 0.. {
                 std::thread::sleep(Duration::from_millis(900));
+                // Not while a majority is missing: then nothing is appended at all.
+                let before = done.load(Relaxed);
+                eventually("appends go on", || stop.told() || done.load(Relaxed) > before);
                 if stop.told() {
                     return;
                 }
@@ -179,13 +184,14 @@ fn an_append_is_never_applied_twice() {
             }
             let token = format!("<{n}>");
             let output = cluster.ctl(&["append", "once:k", &token]);
+            done.fetch_add(usize::from(output.status.success()), Relaxed);
             outcomes.push((token, output.status.code().unwrap_or(-1)));
         }
         drop(ended);
     });
     cluster.wait_until_whole(Duration::from_secs(60));
     let held = cluster.client(1).line("GET once:k").text();
-    let done = outcomes.iter().filter(|(_, code)| *code == 0).count();
+    let done = done.into_inner();
     assert!(done >= 10, "only {done} of {} appends succeeded", outcomes.len());
     for (token, code) in &outcomes {
         let count = held.matches(token.as_str()).count();

@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::net::TcpStream;
-use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
@@ -13,6 +12,7 @@ use crate::gate;
 use crate::nodes::{NODES, Nodes};
 use crate::process;
 use crate::reply::Reply;
+use crate::talk::eventually;
 
 #[test]
 fn it_prints_a_line_per_node_and_then_ready() {
@@ -119,7 +119,7 @@ fn a_dead_child_is_reported_and_the_others_go_on() {
     let cluster = Cluster::start();
     let dead = cluster.process(2);
     cluster.kill(2);
-    wait_for("a report of the death", || {
+    eventually("a report of the death", || {
         let printed = cluster.printed();
         let after = printed.split("\nready\n").nth(1).unwrap_or("");
         after.contains("node 2") || after.contains("n2") || after.contains(&dead.to_string())
@@ -137,7 +137,7 @@ fn with_restart_a_dead_child_comes_back() {
     for node in [2, 1] {
         let dead = cluster.process(node);
         cluster.kill(node);
-        wait_for("a new process", || {
+        eventually("a new process", || {
             cluster.try_process(node).is_some_and(|p| p != dead && process::alive(p))
         });
         serves_again(&cluster, node);
@@ -155,17 +155,9 @@ fn more_groups() {
     assert!(leaders.len() >= 2, "leaders are spread: {status:?}");
 }
 
-fn wait_for(what: &str, holds: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(20);
-    while !holds() {
-        assert!(Instant::now() < deadline, "not within 20 s: {what}");
-        thread::sleep(Duration::from_millis(50));
-    }
-}
-
 /// A write through this node succeeds, within the time of an election.
 fn serves_again(cluster: &Nodes, node: u16) {
-    wait_for("a write succeeds", || {
+    eventually("a write succeeds", || {
         crate::resp::Client::connect(&cluster.plain(node))
             .and_then(|mut client| client.try_command(&[b"SET", b"serves", b"v"]))
             .is_ok_and(|reply| reply.is_ok())

@@ -17,19 +17,20 @@ fn a_key_is_there_until_its_time_and_not_after() {
         assert!(writer.command(&["SET", &key, "v", "PX", "500"]).is_ok());
         let written = Instant::now();
         let mut readers: Vec<_> = (1..=NODES).map(|n| cluster.client(n)).collect();
+        // Its time began between `begun` and `written`: the bounds of its age at each read.
         loop {
-            let before = begun.elapsed();
+            let least = written.elapsed();
             for (at, reader) in readers.iter_mut().enumerate() {
                 let reply = reader.command(&["GET", &key]);
-                let after = written.elapsed();
-                if before < Duration::from_millis(500) && after < Duration::from_millis(480) {
-                    assert_eq!(reply, Reply::Bulk(b"v".to_vec()), "node {} at {after:?}", at + 1);
+                let most = begun.elapsed();
+                if most < Duration::from_millis(480) {
+                    assert_eq!(reply, Reply::Bulk(b"v".to_vec()), "node {} at {most:?}", at + 1);
                 }
-                if before > Duration::from_millis(700) {
-                    assert_eq!(reply, Reply::Nil, "node {} at {before:?}", at + 1);
+                if least > Duration::from_millis(700) {
+                    assert_eq!(reply, Reply::Nil, "node {} at {least:?}", at + 1);
                 }
             }
-            if begun.elapsed() > Duration::from_millis(900) {
+            if least > Duration::from_millis(900) {
                 break;
             }
             thread::sleep(Duration::from_millis(20));

@@ -13,16 +13,18 @@ use crate::process;
 use crate::resp::Client;
 use crate::scale;
 use crate::stop::Stop;
+use crate::talk::until;
 
 #[test]
 fn first_write_after_the_leader_is_killed() {
     let cluster = Cluster::start_with(gate::whole(), &["--restart"]);
     let mut times = Vec::new();
     for _ in 0..scale::pick(10, 3) {
-        let status = cluster.wait_until_whole(Duration::from_secs(60));
-        let leader =
-            status.data_groups().find_map(|group| group.leader).expect("a data group has a leader");
-        let key = cluster.key_led_by(leader).expect("a leader leads buckets");
+        // The lead may be on its way back to the node that was killed last.
+        let (leader, key) = until("a node leads buckets", || {
+            let leader = cluster.wait_until_whole(Duration::from_secs(60)).group(1).leader?;
+            Some((leader, cluster.key_led_by(leader)?))
+        });
         let killed = Instant::now();
         cluster.kill(leader);
         let survivors: Vec<u16> = (1..=NODES).filter(|&node| node != leader).collect();

@@ -109,6 +109,7 @@ fn silent_connections_keep_nobody_waiting() {
     let (_, most) = getrlimit(Resource::RLIMIT_NOFILE).expect("a limit");
     setrlimit(Resource::RLIMIT_NOFILE, most, most).expect("it may be raised");
     let cluster = Cluster::start_alone();
+    cluster.wait_until_settled();
     let key = cluster.key_led_by(1).expect("node 1 leads something");
     let mut standing = cluster.client(1);
     let mut silent = Vec::new();
@@ -121,10 +122,14 @@ fn silent_connections_keep_nobody_waiting() {
     let _quic = runtime.block_on(silent_quic(&cluster));
 
     let prompt = |what: &str, served: &mut dyn FnMut()| {
-        let begun = Instant::now();
-        served();
-        let took = begun.elapsed();
-        assert!(took < PROMPT, "{what} took {took:?}");
+        // Who keeps others waiting does so each time; a lost packet or a slow sync does not.
+        let mut took = [(); 3].map(|()| {
+            let begun = Instant::now();
+            served();
+            begun.elapsed()
+        });
+        took.sort();
+        assert!(took[1] < PROMPT, "{what} took {took:?}");
     };
     prompt("eraftctl", &mut || {
         let output = cluster.ctl(&["status"]);

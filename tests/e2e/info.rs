@@ -37,6 +37,7 @@ fn info_has_the_fields_that_clients_read() {
 #[test]
 fn info_lists_each_server_of_each_group() {
     let cluster = Cluster::shared();
+    cluster.wait_until_settled();
     let text = cluster.client(2).line("INFO").text();
     let lines: Vec<&str> = text.lines().filter(|line| line.contains("server_id")).collect();
     // The config group and two data groups, on three nodes.

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::Cluster;
 use crate::nodes::{NODES, Nodes};
+use crate::talk::eventually;
 
 /// The samples of one node: name with labels, value.
 pub(crate) fn samples(nodes: &Nodes, node: u16) -> BTreeMap<String, f64> {
@@ -79,17 +80,17 @@ fn the_text_is_sane() {
 #[test]
 fn the_figures_are_true() {
     let cluster = Cluster::shared();
-    let leaders: f64 = (1..=NODES)
-        .map(|node| {
-            let samples = samples(&cluster, node);
-            let leads = samples.iter().filter(|(name, _)| name.starts_with("eraft_raft_leader{"));
-            leads.map(|(_, value)| value).sum::<f64>()
-        })
-        .sum();
-    assert_eq!(leaders, 3.0, "three groups have three leaders");
-    let memory = samples(&cluster, 2)["eraft_memory_resident_bytes"];
-    let real = crate::process::resident_bytes(cluster.process(2)) as f64;
-    assert!((memory / real - 1.0).abs() < 0.3, "{memory} in the metrics, {real} in /proc");
+    // Gauges are up to a second old.
+    let leads = |node| -> f64 {
+        let samples = samples(&cluster, node);
+        let leads = samples.iter().filter(|(name, _)| name.starts_with("eraft_raft_leader{"));
+        leads.map(|(_, value)| value).sum()
+    };
+    eventually("three groups have three leaders", || (1..=NODES).map(leads).sum::<f64>() == 3.0);
+    eventually("the memory is that in /proc", || {
+        let real = crate::process::resident_bytes(cluster.process(2)) as f64;
+        (samples(&cluster, 2)["eraft_memory_resident_bytes"] / real - 1.0).abs() < 0.3
+    });
     let count = |node| -> f64 {
         let all = samples(&cluster, node);
         let sets = all.iter().filter(|(name, _)| {

@@ -275,7 +275,7 @@ fn a_move_keeps_neighbour_buckets_deadlines_and_big_values() {
     }
     adds_up(&cluster, 156);
     // The cluster port sends to who has it now.
-    let leader = cluster.status().group(2).leader.expect("a leader");
+    let leader = cluster.wait_until_settled().group(2).leader.expect("a leader");
     let other = (1..=NODES).find(|node| *node != leader).expect("another");
     let told = cluster.cluster_client(other).command(&["GET", "{b}:1"]).text();
     let port = cluster.cluster(leader);

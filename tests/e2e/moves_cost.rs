@@ -19,6 +19,7 @@ use crate::reply::Reply;
 use crate::resp::{Client, request};
 use crate::scale;
 use crate::stop::Stop;
+use crate::talk::eventually;
 
 const LIMIT: Duration = Duration::from_secs(60);
 const WRITERS: usize = 6;
@@ -190,7 +191,9 @@ fn all_moved(nodes: &Nodes, to: &str, limit: Duration) -> bool {
     let words = ["--dir", folder, "--timeout", &seconds, "move", ALL, to, "--wait"];
     let output = outside::run(Command::new(ctl::PROGRAM).args(words), limit + LIMIT);
     let (done, text) = (output.status.success(), outside::text(&output));
-    assert!(done || text.contains("not done after"), "{text}\n{}", nodes.node_logs());
+    // The second if its time ended in the middle of a question.
+    let is_late = text.contains("not done after") || text.contains("no answer within");
+    assert!(done || is_late, "{text}\n{}", nodes.node_logs());
     done
 }
 
@@ -239,10 +242,12 @@ fn a_limited_move_keeps_to_its_rate_and_writers_go_on() {
     // these do not count among the bytes here.
     assert!(took >= usual.mul_f64(0.8), "done in {took:?}, with the limit it takes {usual:?}");
     if !done {
-        let shown = ctl(nodes, &["moves"]);
-        let mut moves = shown["moves"].as_array().expect("moves").iter();
-        let goes_on = moves.any(|one| one["bytes"].as_u64().is_some_and(|bytes| bytes > 0));
-        assert!(goes_on || shares(nodes)[&1] > 0, "it stands still: {shown}");
+        eventually("the move has come some way", || {
+            let shown = ctl(nodes, &["moves"]);
+            let mut moves = shown["moves"].as_array().expect("moves").iter();
+            moves.any(|one| one["bytes"].as_u64().is_some_and(|bytes| bytes > 0))
+                || shares(nodes)[&1] > 0
+        });
     }
 
     ctl(nodes, &["rate", "unlimited"]);

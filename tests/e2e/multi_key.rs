@@ -124,6 +124,7 @@ fn a_scan_gives_every_key_once() {
     assert_eq!(seen, all);
 
     // The cluster ports sum to the whole.
+    cluster.wait_until_settled();
     let parts: i64 =
         (1..=NODES).map(|node| cluster.cluster_client(node).line("DBSIZE").integer()).sum();
     assert_eq!(parts, 1500);

@@ -10,6 +10,7 @@ use crate::outside;
 use crate::port::Ports;
 use crate::resp::Client;
 use crate::status::Status;
+use crate::talk::{LIMIT, until};
 
 /// Nodes of a cluster here, unless it is said otherwise.
 pub(crate) const NODES: u16 = 3;
@@ -110,10 +111,28 @@ impl Nodes {
             status.groups.iter().all(|group| {
                 group.leader.is_some()
                     && group.replicas.len() == all
-                    && group.replicas.iter().all(|replica| replica.role != "joining")
+                    && group.replicas.iter().all(|replica| !["starting", "joining"].contains(&&*replica.role))
                     // Entries may be committed while we look; nearly all is enough to call it whole.
                     && group.replicas.iter().all(|replica| replica.applied + 200 >= group.commit())
             })
+        })
+    }
+
+    /// Waits until no lead has a reason to move: for tests that count on who leads. One slow sync, which a test
+    /// beside this one can cause, sends a node's leads away, and some ten seconds later they come back.
+    pub(crate) fn wait_until_settled(&self) -> Status {
+        let table: serde_json::Value = until("the table is told", || {
+            serde_json::from_slice(&self.ctl(&["--json", "query"]).stdout).ok()
+        });
+        let groups = table["groups"].as_array().expect("groups");
+        self.wait_for_status("each group is led where it should be", LIMIT, |status| {
+            let is_settled = |wanted: &serde_json::Value| {
+                let group = status.group(wanted["id"].as_u64().expect("a number"));
+                let preferred = wanted["preferred_leader"].as_u64().expect("a number") as u16;
+                group.leader.is_some_and(|leader| leader == preferred || !status.alive(preferred))
+                    && group.replicas.iter().all(|one| one.term == group.replicas[0].term)
+            };
+            !status.has_slow_disk() && groups.iter().all(is_settled)
         })
     }
 
@@ -146,13 +165,18 @@ impl Nodes {
         (code, body.to_owned())
     }
 
+    /// All that a node has written since the cluster was made, also after it was revived.
+    pub(crate) fn log_of(&self, node: u16) -> String {
+        let folder = self.folder.join(format!("node-{node}"));
+        let read = |name| fs::read(folder.join(name)).unwrap_or_default();
+        String::from_utf8_lossy(&["log", "log-revived"].map(read).concat()).into_owned()
+    }
+
     /// The ends of the nodes' logs, for messages.
     pub(crate) fn node_logs(&self) -> String {
         let mut text = String::new();
         for node in 1..=self.count {
-            let log =
-                fs::read(self.folder.join(format!("node-{node}")).join("log")).unwrap_or_default();
-            let log = String::from_utf8_lossy(&log).into_owned();
+            let log = self.log_of(node);
             let lines: Vec<&str> = log.lines().collect();
             text.push_str(&format!(
                 "--- node {node}\n{}\n",

@@ -42,7 +42,7 @@ fn wait_for_copy(cluster: &Nodes, node: u16) -> Status {
 
 /// Writes through the leader and reads at the observer at once, on its cluster port after READONLY.
 fn write_and_read(cluster: &Nodes, observer: u16, rounds: std::ops::Range<usize>) {
-    let mut writer = cluster.client(leader(&cluster.status()));
+    let mut writer = cluster.client(leader(&cluster.wait_until_settled()));
     let mut reader = cluster.cluster_client(observer);
     assert!(
         reader.command(&["GET", "seen"]).text().starts_with("MOVED "),

@@ -13,6 +13,7 @@ fn clients_of_a_published_port_are_sent_to_published_addresses() {
     let given = [("ERAFT_REDIS_PUBLISHED", &*address), ("ERAFT_PUBLISHED", published)];
     cluster.revive_with(1, &given);
     cluster.wait_until_whole(std::time::Duration::from_secs(30));
+    cluster.wait_until_settled();
 
     let key = cluster.key_led_by(2).expect("node 2 leads something");
     let moved = |address: &str| {

@@ -1,7 +1,7 @@
 //! Does it live, can it do its part, may it be stopped, what is wrong? Each question has an answer
 //! of its own.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -12,6 +12,7 @@ use crate::metrics::samples;
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::resp::request;
+use crate::talk::eventually;
 
 const LIMIT: Duration = Duration::from_secs(60);
 /// What a node misses that was away: enough to take a moment.
@@ -25,19 +26,19 @@ fn nodes_are_ready_when_they_have_caught_up_and_stop_one_at_a_time() {
     for node in 1..=NODES {
         assert_eq!(cluster.http_get(node, "/healthz").0, 200);
         assert_eq!(cluster.http_get(node, "/nosuch").0, 404);
-        wait("it is ready", &cluster, || cluster.http_get(node, "/readyz").0 == 200);
+        eventually("it is ready", || cluster.http_get(node, "/readyz").0 == 200);
     }
     let waited = cluster.ctl(&["node", "can-stop", "3", "--wait"]);
     assert_eq!(waited.status.code(), Some(0), "{}", outside::text(&waited));
-    wait("nothing is wrong", &cluster, || code(&cluster, &["status", "--check"]) == 0);
-    wait("nobody is needed", &cluster, || needed(&cluster, &[1, 2, 3]).is_empty());
+    eventually("nothing is wrong", || code(&cluster, &["status", "--check"]) == 0);
+    eventually("nobody is needed", || needed(&cluster, &[1, 2, 3]).is_empty());
 
     cluster.kill(3);
     write(&cluster);
     cluster.wait_for_status("the others lead", LIMIT, |status| {
         status.groups.iter().all(|group| group.leader.is_some_and(|leader| leader != 3))
     });
-    wait("the others are needed", &cluster, || needed(&cluster, &[1, 2]) == [1, 2]);
+    eventually("the others are needed", || needed(&cluster, &[1, 2]) == [1, 2]);
     let asked = cluster.ctl(&["--json", "node", "can-stop", "1"]);
     let answer: Value = serde_json::from_slice(&asked.stdout).expect("a document");
     assert_eq!(asked.status.code(), Some(1), "{answer}");
@@ -45,15 +46,20 @@ fn nodes_are_ready_when_they_have_caught_up_and_stop_one_at_a_time() {
     assert_eq!(answer["obstacles"].as_array().map(Vec::len), Some(3), "{answer}");
     assert_eq!(code(&cluster, &["node", "can-stop", "9"]), 2, "there is no such node");
     let status = cluster.ctl(&["status"]);
-    let first = stdout(&status).lines().nth(2).unwrap_or_default().to_owned();
-    assert!(first.starts_with("! node 3: does not answer"), "{}", outside::text(&status));
+    let shown = stdout(&status);
+    let mut troubles = shown.lines().skip(2).take_while(|line| line.starts_with("! "));
+    assert!(
+        troubles.any(|line| line.starts_with("! node 3: does not answer")),
+        "{}",
+        outside::text(&status)
+    );
     assert_eq!((status.status.code(), code(&cluster, &["status", "--check"])), (Some(0), 1));
 
     // It is ready when it has what there was when it came back.
     let there: Vec<(u64, u64)> =
         cluster.status().groups.iter().map(|group| (group.id, group.commit())).collect();
     cluster.revive(3);
-    wait("node 3 is ready", &cluster, || try_ready(&cluster, 3));
+    eventually("node 3 is ready", || try_ready(&cluster, 3));
     let status = cluster.status();
     for (id, commit) in there {
         let replica = status.group(id).replicas.iter().find(|replica| replica.node == 3);
@@ -66,7 +72,7 @@ fn nodes_are_ready_when_they_have_caught_up_and_stop_one_at_a_time() {
     // then.
     cluster.kill(2);
     cluster.kill(3);
-    wait("nobody leads", &cluster, || {
+    eventually("nobody leads", || {
         cluster.http_get(1, "/readyz").1.contains(r#""groups_without_leader":[0,1,2]"#)
     });
     assert_eq!([cluster.http_get(1, "/readyz").0, cluster.http_get(1, "/healthz").0], [200; 2]);
@@ -124,13 +130,5 @@ fn write(nodes: &Nodes) {
             let reply = client.read().expect("a reply");
             assert!(reply.is_ok(), "{reply}");
         }
-    }
-}
-
-fn wait(what: &str, nodes: &Nodes, holds: impl Fn() -> bool) {
-    let deadline = Instant::now() + LIMIT;
-    while !holds() {
-        assert!(Instant::now() < deadline, "not in time: {what}\n{}", nodes.node_logs());
-        std::thread::sleep(Duration::from_millis(20));
     }
 }

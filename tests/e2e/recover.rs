@@ -2,7 +2,7 @@
 //! lost and has confirmed it. The lost ones, should they come back with their old disks, are refused for ever.
 
 use std::fs;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use serde_json::Value;
 
@@ -11,6 +11,7 @@ use crate::ctl;
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::reply::Reply;
+use crate::talk::eventually;
 
 /// The one that goes on.
 const SURVIVOR: u16 = 3;
@@ -26,7 +27,8 @@ fn a_group_that_lost_its_majority_goes_on_and_its_past_is_refused() {
     cluster.wait_for_status("node 3 has it all", Duration::from_secs(30), |status| {
         status.groups.iter().all(|group| {
             let there = group.replicas.iter().find(|replica| replica.node == SURVIVOR);
-            there.is_some_and(|replica| replica.commit == group.commit())
+            // What it has applied is on its own disk; what it knows to be committed need not be.
+            there.is_some_and(|replica| replica.applied == group.commit())
         })
     });
     // What only the others know is acknowledged, and lost with them.
@@ -37,7 +39,7 @@ fn a_group_that_lost_its_majority_goes_on_and_its_past_is_refused() {
         fs::rename(home(&cluster, node), aside(&cluster, node)).expect("the disk is put away");
     }
     cluster.revive(SURVIVOR);
-    wait("node 3 is there, and nobody leads", &cluster, || {
+    eventually("node 3 is there, and nobody leads", || {
         cluster.try_status().is_ok_and(|status| {
             let is_up = |role| matches!(role, Some("follower" | "candidate" | "pre-candidate"));
             status.groups.len() == GROUPS.len()
@@ -71,7 +73,7 @@ fn a_group_that_lost_its_majority_goes_on_and_its_past_is_refused() {
     cluster.revive(SURVIVOR);
     leads(&cluster, 0);
     for group in [1, 2] {
-        wait("the config group says who goes on", &cluster, || {
+        eventually("the config group says who goes on", || {
             let shown = recover(&cluster, group, &["--json"]);
             serde_json::from_slice::<Value>(&shown.stdout)
                 .is_ok_and(|report| report["obstacle"].is_null())
@@ -133,7 +135,7 @@ fn a_group_that_lost_its_majority_goes_on_and_its_past_is_refused() {
 
 /// Waits until a new leader answers.
 fn read_in_time(nodes: &Nodes, through: u16, name: &str) {
-    wait("somebody leads each group", nodes, || {
+    eventually("somebody leads each group", || {
         let mut client = nodes.client(through);
         (0..KEYS).all(|n| !client.command(&["GET", &format!("{name}:{n}")]).is_error())
     });
@@ -177,13 +179,13 @@ fn confirm(nodes: &Nodes, group: u64) {
 }
 
 fn leads(nodes: &Nodes, group: u64) {
-    wait("node 3 leads", nodes, || {
+    eventually("node 3 leads", || {
         nodes.try_status().is_ok_and(|status| status.leaders().contains(&(group, Some(SURVIVOR))))
     });
 }
 
 fn are_left_behind(nodes: &Nodes) {
-    wait("the others are left behind", nodes, || {
+    eventually("the others are left behind", || {
         nodes.try_status().is_ok_and(|status| {
             let is =
                 |node| status.groups.iter().all(|group| group.role_on(node) == Some("left-behind"));
@@ -214,18 +216,5 @@ fn read(nodes: &Nodes, through: u16, name: &str, there: bool) {
         let is_nil = matches!(reply, Reply::Nil | Reply::Null);
         let found = if is_nil { String::new() } else { reply.text() };
         assert_eq!(found, expected, "{name}:{n} through node {through}");
-    }
-}
-
-fn wait(what: &str, nodes: &Nodes, holds: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    while !holds() {
-        assert!(
-            Instant::now() < deadline,
-            "not in time: {what}\n{:?}\n{}",
-            nodes.try_status(),
-            nodes.node_logs()
-        );
-        std::thread::sleep(Duration::from_millis(100));
     }
 }

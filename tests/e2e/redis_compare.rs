@@ -21,7 +21,7 @@
 
 use std::fs;
 use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use eraft::kv::spec::COMMANDS;
 
@@ -30,6 +30,7 @@ use crate::gate;
 use crate::outside::Redis;
 use crate::reply::Reply;
 use crate::resp::{Client, request};
+use crate::talk::eventually;
 
 /// The Redis whose replies the file holds; another version's answers may differ in words.
 const VERSION: &str = "7.0.";
@@ -133,7 +134,7 @@ fn redis_gives_these_replies() {
         }
         if info.contains("redis_mode:cluster") {
             assert!(client.line("CLUSTER ADDSLOTSRANGE 0 16383").is_ok());
-            wait_until("it serves all slots", || client.line("SET a b").is_ok());
+            eventually("it serves all slots", || client.line("SET a b").is_ok());
         }
         if std::env::var_os("ERAFT_BLESS").is_some() {
             bless(&redis.address, &script);
@@ -199,14 +200,6 @@ fn every_command_stands_in_a_script() {
     };
     let missing: Vec<String> = names.filter(|name| !is_ours(name) && !stands(name)).collect();
     assert!(missing.is_empty(), "no line for {}", missing.join(", "));
-}
-
-fn wait_until(what: &str, mut holds: impl FnMut() -> bool) {
-    let deadline = Instant::now() + LIMIT;
-    while !holds() {
-        assert!(Instant::now() < deadline, "not within {LIMIT:?}: {what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
 }
 
 impl Script {

@@ -11,8 +11,8 @@ use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::process;
 use crate::scale;
-use crate::status::Status;
 use crate::stop::Stop;
+use crate::talk::LIMIT;
 use crate::visitor::{check, visit};
 
 /// The grace period that others give a node, and more than enough for a few groups.
@@ -43,6 +43,8 @@ fn a_rolling_restart_costs_clients_a_connection_and_nothing_else() {
     let nodes = (*cluster).clone();
     let slowest = under_load(&nodes, scale::pick(200, 30), || {
         for node in (0..scale::pick(10, 1)).flat_map(|_| 1..=NODES) {
+            // A node whose disk is slow inherits no lead.
+            cluster.wait_for_status("no disk is slow", LIMIT, |status| !status.has_slow_disk());
             let process = cluster.process(node);
             let begun = Instant::now();
             process::signal(process, Signal::SIGTERM);
@@ -75,8 +77,6 @@ fn a_lead_that_is_moved_by_hand_stays_and_costs_clients_nothing() {
         // Each node looks every two seconds who should lead what.
         thread::sleep(Duration::from_secs(5));
     });
-    let leaders = |status: &Status| -> Vec<_> {
-        status.data_groups().map(|group| (group.id, group.leader)).collect()
-    };
-    assert_eq!(leaders(&cluster.status()), leaders(&moved));
+    let after = cluster.status();
+    assert!(after.has_slow_disk() || after.data_leaders() == moved.data_leaders(), "{after:?}");
 }

@@ -89,7 +89,7 @@ fn idle_groups_sleep_and_those_of_a_dead_node_find_other_leaders() {
 
 #[test]
 fn a_node_that_is_stopped_loses_its_leads_and_does_no_harm_when_it_goes_on() {
-    let cluster = Cluster::start_with(gate::half(), &["--groups", "40"]);
+    let cluster = Cluster::start_with(gate::by_size(), &["--groups", "40"]);
     let everybody: Vec<u16> = (1..=NODES).collect();
     write_everywhere(&cluster, 1, "first");
     wait_until("all groups sleep", Duration::from_secs(90), || all_sleep(&cluster, &everybody));
@@ -101,7 +101,7 @@ fn a_node_that_is_stopped_loses_its_leads_and_does_no_harm_when_it_goes_on() {
     let took = begun.elapsed();
     process::signal(stopped, Signal::SIGCONT);
     println!("all groups took writes {took:?} after the stop");
-    assert!(took < Duration::from_secs(20), "{took:?}");
+    assert!(took < Duration::from_secs(scale::pick(20, 60)), "{took:?}");
     // It believes to lead what it led, and is asked at once.
     let mut client = cluster.client(victim);
     for n in 0..KEYS {

@@ -12,6 +12,7 @@ use crate::nodes::{NODES, Nodes};
 use crate::process;
 use crate::resp::request;
 use crate::status::{Group, Status};
+use crate::talk::eventually;
 
 const VALUE_BYTES: usize = 64 * 1024;
 /// All keys are of one bucket, so of one group; more than the log that a group keeps for those who are away.
@@ -24,7 +25,8 @@ const CUT: Duration = Duration::from_secs(6);
 
 #[test]
 fn a_snapshot_goes_on_after_its_link_was_cut() {
-    let mut cluster = Cluster::start_with(gate::half(), &["--snapshot-rate", RATE]);
+    // Alone: a slow sync moves the lead, and the next leader begins anew.
+    let mut cluster = Cluster::start_with(gate::whole(), &["--snapshot-rate", RATE]);
     let status = cluster.wait_until_whole(Duration::from_secs(30));
     let mut client = cluster.client(1);
     assert!(client.command(&["SET", &key(0), "first"]).is_ok());
@@ -40,18 +42,19 @@ fn a_snapshot_goes_on_after_its_link_was_cut() {
         write(&cluster, sender);
     }
 
+    cluster.wait_until_settled();
     let begun = Instant::now();
     let process = cluster.revive(victim);
     let nodes: Nodes = (*cluster).clone();
     let received = || total(&nodes, victim, "eraft_snapshot_received_bytes_total");
-    wait("a part of the snapshot has come", &nodes, || received() > BYTES / 4.0);
+    eventually("a part of the snapshot has come", || received() > BYTES / 4.0);
     let shown = nodes.status();
     process::signal(process, Signal::SIGSTOP);
     // Nothing to wait for: the time itself is what breaks the link.
     std::thread::sleep(CUT);
     process::signal(process, Signal::SIGCONT);
 
-    wait("the snapshot is installed", &nodes, || {
+    eventually("the snapshot is installed", || {
         total(&nodes, victim, "eraft_snapshots_installed_total") >= 1.0
     });
     println!("installed after {:?}, {:.0} bytes came", begun.elapsed(), received());
@@ -127,12 +130,4 @@ fn total(nodes: &Nodes, node: u16, name: &str) -> f64 {
     }
     let samples = samples(nodes, node);
     samples.iter().filter(|(sample, _)| sample.starts_with(name)).map(|(_, value)| value).sum()
-}
-
-fn wait(what: &str, nodes: &Nodes, holds: impl Fn() -> bool) {
-    let deadline = Instant::now() + Duration::from_secs(90);
-    while !holds() {
-        assert!(Instant::now() < deadline, "not in time: {what}\n{}", nodes.node_logs());
-        std::thread::sleep(Duration::from_millis(100));
-    }
 }

@@ -18,6 +18,9 @@ pub(crate) struct Node {
     pub(crate) id: u16,
     /// Whether it answered.
     pub(crate) alive: bool,
+    /// Whether its syncs have taken long of late: it then gives its leads away.
+    #[serde(default)]
+    pub(crate) disk_slow: bool,
     /// The life of its disk.
     #[serde(default)]
     pub(crate) disk: String,
@@ -98,6 +101,11 @@ impl Status {
         self.nodes.iter().any(|node| node.id == id && node.alive)
     }
 
+    /// Whether a node says that its disk is slow.
+    pub(crate) fn has_slow_disk(&self) -> bool {
+        self.nodes.iter().any(|node| node.disk_slow)
+    }
+
     /// A group by its number.
     pub(crate) fn group(&self, id: u64) -> &Group {
         self.groups
@@ -114,6 +122,11 @@ impl Status {
     /// How many data groups a node leads.
     pub(crate) fn leads(&self, node: u16) -> usize {
         self.data_groups().filter(|group| group.leader == Some(node)).count()
+    }
+
+    /// Who leads each group that holds keys.
+    pub(crate) fn data_leaders(&self) -> Vec<(u64, Option<u16>)> {
+        self.data_groups().map(|group| (group.id, group.leader)).collect()
     }
 
     /// Who leads each group.

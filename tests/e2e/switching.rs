@@ -2,7 +2,6 @@
 
 use std::io::{BufRead, BufReader, Read};
 use std::process::{Command, Stdio};
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 
@@ -13,12 +12,13 @@ use crate::cluster::Cluster;
 use crate::dumps::{assert_told, client, fill};
 use crate::outside::{Redis, text};
 use crate::redis_random::command;
+use crate::stop::Stop;
 use crate::{ctl, gate, process};
 
 /// Writes to a Redis until it is told to end; how many commands that were.
-fn write_on(address: &str, is_over: &AtomicBool) -> u64 {
+fn write_on(address: &str, stop: &Stop) -> u64 {
     let (mut redis, mut chance, mut count) = (client(address), Chance::new(7, 1), 0);
-    while !is_over.load(Ordering::Relaxed) {
+    while !stop.told() {
         for _ in 0..50 {
             let words = command(&mut chance);
             redis.command(&words.iter().map(String::as_str).collect::<Vec<_>>());
@@ -38,9 +38,10 @@ fn a_running_redis_is_followed_until_the_application_switches() {
     let mut theirs = client(&redis.address);
     fill(&mut theirs, 3);
     let cluster = Cluster::start_plain(gate::half());
-    let (is_over, url) = (AtomicBool::new(false), format!("redis://{}", redis.address));
+    let (stop, url) = (Stop::new(), format!("redis://{}", redis.address));
     let output = thread::scope(|scope| {
-        let writing = scope.spawn(|| write_on(&redis.address, &is_over));
+        let writing = scope.spawn(|| write_on(&redis.address, &stop));
+        let ended = stop.at_end();
         let mut import = Command::new(ctl::PROGRAM)
             .args(["--dir", cluster.folder.to_str().expect("a plain name"), "import", &url])
             .stdout(Stdio::piped())
@@ -51,7 +52,7 @@ fn a_running_redis_is_followed_until_the_application_switches() {
         let lines = said.by_ref().lines().map(|line| line.expect("text"));
         let lines = lines.inspect(|line| println!("{line}"));
         let told: Vec<String> = lines.take_while(|line| !line.contains("the same")).collect();
-        is_over.store(true, Ordering::Relaxed);
+        drop(ended);
         assert!(writing.join().expect("it writes") > 100);
         assert!(told.iter().any(|line| line.contains("up to date")), "{told:?}");
         process::signal(import.id(), Signal::SIGINT);

@@ -37,13 +37,17 @@ fn a_majority_syncs_for_every_single_write() {
         assert!(client.command(&["SET", "sync:k", &n.to_string()]).is_ok());
     }
     thread::sleep(Duration::from_millis(500));
-    let (lines_after, metric_after) = (lines(&traces), counted(&cluster));
+    let (metric_after, lines_after) = (counted(&cluster), lines(&traces));
     drop(tracers);
     let syncs = lines_after - lines_before;
     let metric = (metric_after - metric_before) as usize;
     assert!(syncs >= 2 * WRITES, "{WRITES} acknowledged writes, {syncs} syncs on three nodes");
     assert!(metric >= 2 * WRITES, "the metric counted {metric} syncs for {WRITES} writes");
-    assert!(metric <= syncs, "the metric counted {metric} syncs, strace {syncs}");
+    // strace tells of a sync when it begins, the metric when it ends: one on each node may have been under way.
+    assert!(
+        metric <= syncs + usize::from(NODES),
+        "the metric counted {metric} syncs, strace {syncs}"
+    );
 }
 
 #[test]

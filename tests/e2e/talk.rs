@@ -22,12 +22,20 @@ pub(crate) fn next(client: &mut Client) -> String {
 /// What `look` finds, sooner or later.
 #[track_caller]
 pub(crate) fn until<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + LIMIT;
+    let begun = Instant::now();
     loop {
         if let Some(found) = look() {
             return found;
         }
-        assert!(Instant::now() < deadline, "not within {LIMIT:?}: {what}");
-        std::thread::sleep(Duration::from_millis(10));
+        assert!(begun.elapsed() < LIMIT, "not within {LIMIT:?}: {what}");
+        // A look may start a program: what takes long is looked at less often.
+        let pause = begun.elapsed() / 10;
+        std::thread::sleep(pause.clamp(Duration::from_millis(10), Duration::from_millis(100)));
     }
+}
+
+/// Waits until it is so.
+#[track_caller]
+pub(crate) fn eventually(what: &str, mut is_so: impl FnMut() -> bool) {
+    until(what, || is_so().then_some(()));
 }

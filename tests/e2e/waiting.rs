@@ -1,5 +1,6 @@
 //! Commands that wait for something to take, through any node.
 
+use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -7,6 +8,7 @@ use crate::cluster::Cluster;
 use crate::nodes::NODES;
 use crate::reply::Reply;
 use crate::resp::{Client, request};
+use crate::talk::eventually;
 
 /// Sends a command that is not answered yet.
 fn begin(client: &mut Client, line: &str) {
@@ -27,27 +29,48 @@ fn wait_until_blocked(cluster: &Cluster, wanted: usize) {
     }
 }
 
-#[test]
-fn who_has_waited_for_longest_gets_the_first() {
-    let cluster = Cluster::start();
+/// Six clients begin to wait, one after the other, and the third goes away; then five jobs come. Who got each, and
+/// the longest that a job took from its push to its client.
+fn five_jobs(cluster: &Cluster) -> (Vec<u16>, Duration) {
     let mut pusher = cluster.client(1);
     let mut waiting = Vec::new();
     for number in 0..6 {
         let mut client = cluster.client(number % NODES + 1);
         begin(&mut client, "BLPOP other jobs 0");
-        waiting.push(client);
-        wait_until_blocked(&cluster, waiting.len());
+        waiting.push((number, client));
+        wait_until_blocked(cluster, waiting.len());
     }
-    // Who is gone takes nothing.
     drop(waiting.remove(2));
-    wait_until_blocked(&cluster, 5);
-    for (number, client) in waiting.iter_mut().enumerate() {
-        let job = format!("job{number}");
+    wait_until_blocked(cluster, 5);
+    let (tell, served) = mpsc::channel();
+    for (number, mut client) in waiting {
+        let tell = tell.clone();
+        thread::spawn(move || tell.send((number, client.read())));
+    }
+    let (mut order, mut slowest) = (Vec::new(), Duration::ZERO);
+    for job in (0..5).map(|n| format!("job{n}")) {
+        let pushed = Instant::now();
         assert_eq!(pusher.command(&["RPUSH", "jobs", &job]), Reply::Integer(1));
-        let reply = client.read().expect("it is served");
+        let (number, reply) = served.recv().expect("somebody waits");
+        slowest = slowest.max(pushed.elapsed());
+        let reply = reply.expect("it is served");
         assert_eq!(reply.items().iter().map(Reply::text).collect::<Vec<_>>(), ["jobs", &job]);
+        order.push(number);
     }
     assert_eq!(pusher.line("EXISTS jobs"), Reply::Integer(0));
+    (order, slowest)
+}
+
+#[test]
+fn who_has_waited_for_longest_gets_the_first() {
+    /// The manual: a client whose command takes more than 20 ms may change places. A node counts whole milliseconds.
+    const PATIENCE: Duration = Duration::from_millis(19);
+    let cluster = Cluster::start();
+    eventually("jobs are served in order", || {
+        let (order, slowest) = five_jobs(&cluster);
+        assert!(order.is_sorted() || slowest >= PATIENCE, "{order:?}, each within {slowest:?}");
+        order.is_sorted()
+    });
 }
 
 #[test]
