@@ -1,11 +1,12 @@
 //! The router itself: units in flight, where they were sent, and when they are sent again.
 //!
-//! A unit leaves from here, and goes on in `answers`, or in `sweeps` if none comes.
+//! A unit is taken here, leaves in `sending`, and goes on in `answers`, or in `sweeps` if none comes.
 
 mod answers;
 mod redirects;
 mod rests;
 mod roundabout;
+mod sending;
 mod sweeps;
 #[cfg(test)]
 mod tests;
@@ -15,16 +16,12 @@ use super::sessions::Sessions;
 use super::target::Target;
 use super::ticket::{Settled, Ticket, ticket};
 use crate::actors::board::Board;
-use crate::actors::group::event::{Event, ReplyTo};
-use crate::actors::mailbox::Undelivered;
 use crate::actors::metrics::RouterMetrics;
-use crate::actors::peers::frames_of;
 use crate::actors::shared::Shared;
 use crate::actors::supervision::guarded;
 use crate::ids::{Bucket, GroupId, NodeId};
 use crate::limits;
-use crate::net::message::{Answer, Outcome, PeerMessage, Refusal, Unit, UnitId, Work};
-use crate::net::quic::SendError;
+use crate::net::message::{Answer, Outcome, Refusal, Unit, UnitId, Work};
 use crate::shard::Routing;
 use crate::time::{MonoMillis, UnixMillis};
 use std::cell::RefCell;
@@ -37,9 +34,6 @@ const RETRY_MILLIS: (u64, u64) = (5, 160);
 /// A large unit takes its time: so many of its bytes are waited for a millisecond longer, before it is sent
 /// again and before it is given up. To send it again too early makes everything slower still.
 const BYTES_PER_MILLI: usize = 1_000;
-/// How long the cluster port waits for a group to have a leader, milliseconds: somewhat longer than an
-/// election takes, and shorter than the time-outs that clients usually have.
-const LEADERLESS_MILLIS: u64 = 1_500;
 const _: () = assert!(crate::kv::parse::COMMAND_BYTES_MAX + 4096 < limits::UNIT_BYTES_MAX);
 /// The pause before a unit is sent again whose bucket is between two groups, milliseconds.
 const MOVING_MILLIS: u64 = 5;
@@ -432,21 +426,6 @@ impl Inner {
         }
     }
 
-    /// Where a unit goes. What was refused again and again goes by guess: the replica here may be one that
-    /// the group has done without for long.
-    fn leader_for(&self, group: GroupId, flight: &Flight) -> Option<NodeId> {
-        if let Target::Replica(_, node) = flight.target {
-            return Some(node);
-        }
-        let known = self.leader(group);
-        let news = known.is_some() && known != flight.asked;
-        if flight.pause_millis < RETRY_MILLIS.1 || news || known == Some(self.shared.node) {
-            return known;
-        }
-        let info = self.routing.as_ref()?.table().groups.get(&group);
-        info.map(|info| self.shared.finding.guesses.leader(group, info)).or(known)
-    }
-
     /// Whether a read of this group may be answered by an observer here.
     fn observes(&self, group: GroupId) -> bool {
         self.boards.get(&group).is_some_and(|board| board.observes())
@@ -515,136 +494,6 @@ impl Inner {
         let id = UnitId(self.last_unit);
         self.flights.insert(id, Box::new(flight));
         id
-    }
-
-    /// Puts a unit into the outgoing batch of the leader's node, or lets it wait.
-    fn send(&mut self, id: UnitId, now: MonoMillis) {
-        let Some(flight) = self.flights.get(&id) else { return };
-        let group = self.group(flight.target);
-        let mode = flight.mode;
-        // Whoever waits does so where the group is led, and long replies begin there.
-        let stays = matches!(flight.work, Work::Await(_) | Work::Forget(_) | Work::Piece(_));
-        let may_observe = flight.is_read && flight.observer != Observer::GaveUp && !stays;
-        if let (true, Some(group)) = (may_observe, group) {
-            self.shared.requests.count_read(group);
-        }
-        let mut observer = flight.observer;
-        let leader = group.and_then(|group| self.leader_for(group, flight));
-        let way = group
-            .filter(|_| mode == Mode::Cluster || leader.is_none())
-            .and_then(|group| self.way_round(group, leader, flight, now));
-        let destination = group.and_then(|group| match (mode, leader) {
-            (_, Some(leader)) if leader == self.shared.node => Some(Destination::Here(group)),
-            _ if may_observe && self.observes(group) => {
-                observer = Observer::Asked;
-                Some(Destination::Here(group))
-            }
-            _ if way.is_some() => way.map(Destination::Through),
-            (Mode::Here, _) => None,
-            (Mode::Cluster, Some(leader)) => Some(Destination::Peer(leader)),
-            (Mode::Cluster, None) => None,
-        });
-        let (Some(group), Some(destination)) = (group, destination) else {
-            let leader = group.and_then(|group| self.leader(group));
-            if mode == Mode::Here && (leader.is_some() || flight.has_waited(LEADERLESS_MILLIS, now))
-            {
-                self.settle(id, Outcome::NotDone(Refusal::NotLeader(leader)));
-            } else {
-                self.pause(id, Refusal::NotLeader(None), now);
-            }
-            return;
-        };
-        let asked = match destination {
-            Destination::Here(_) => Some(self.shared.node),
-            Destination::Peer(peer) => Some(peer),
-            Destination::Through(_) => leader,
-        };
-        // Two replicas would read one reply from two views, and an answer does not say whose it is.
-        if flight.open > 0 && flight.asked != asked && matches!(flight.work, Work::Piece(_)) {
-            return self.settle(id, Outcome::Unknown);
-        }
-        let is_new = !flight.is_read && flight.numbered.is_none();
-        let forwarded = !matches!(destination, Destination::Here(_));
-        let time = (forwarded && is_new).then(|| self.sessions.time(group, self.clock(now), now));
-        let flight = self.flights.get_mut(&id).expect("just seen");
-        if let Some(time) = time {
-            self.sessions.number(group, &mut flight.work, time);
-            flight.numbered = Some(group);
-        }
-        (flight.place, flight.observer) = (Place::Sent(destination, now), observer);
-        flight.asked = asked;
-        let unit = Unit { id, group, work: flight.work.clone() };
-        self.outgoing.entry(destination).or_default().push(unit);
-    }
-
-    fn flush(&mut self) {
-        self.flush_scheduled = false;
-        let now = self.shared.mono();
-        for (destination, mut units) in std::mem::take(&mut self.outgoing) {
-            // What has settled since, perhaps as "not done", must not leave any more.
-            units.retain(|unit| self.flights.contains_key(&unit.id));
-            if units.is_empty() {
-                continue;
-            }
-            match destination {
-                Destination::Here(group) => {
-                    let ids = self.open(&units);
-                    let event = Event::Units(ReplyTo::Worker(self.worker), units);
-                    let sent =
-                        self.shared.try_send(group, event).map_err(|trouble| match trouble {
-                            Undelivered::NoReplica => Refusal::NoReplica,
-                            Undelivered::Full => Refusal::Busy,
-                        });
-                    if let (Err(Refusal::NoReplica), Some(id)) = (&sent, ids.first()) {
-                        self.asked_in_vain(*id, None);
-                    }
-                    self.rest(&ids);
-                    self.sent(ids, sent, now);
-                }
-                Destination::Peer(node) | Destination::Through(node) => {
-                    self.counters.forwarded(units.len());
-                    let say: fn(Vec<Unit>) -> PeerMessage = match destination {
-                        Destination::Through(_) => PeerMessage::Detour,
-                        _ => PeerMessage::Forward,
-                    };
-                    for units in frames_of(units, |unit| unit.work.bytes()) {
-                        let ids = self.open(&units);
-                        let sent = self.shared.peers.control(node, &say(units));
-                        if let (Err(SendError::NotConnected), Some(id)) = (&sent, ids.first()) {
-                            self.asked_in_vain(*id, None);
-                        }
-                        let sent = sent.map_err(|error| match error {
-                            SendError::TooLong => Refusal::TooLarge,
-                            SendError::Full | SendError::NotConnected => Refusal::Busy,
-                        });
-                        self.rest(&ids);
-                        self.sent(ids, sent, now);
-                    }
-                }
-            }
-        }
-    }
-
-    /// Counts a sending of each unit before it leaves: should anything panic now, it may have left.
-    fn open(&mut self, units: &[Unit]) -> Vec<UnitId> {
-        let ids: Vec<UnitId> = units.iter().map(|unit| unit.id).collect();
-        for id in &ids {
-            if let Some(flight) = self.flights.get_mut(id) {
-                flight.open += 1;
-            }
-        }
-        ids
-    }
-
-    fn sent(&mut self, ids: Vec<UnitId>, sent: Result<(), Refusal>, now: MonoMillis) {
-        let Err(refusal) = sent else { return };
-        for id in ids {
-            self.rouse_one(id);
-            if let Some(flight) = self.flights.get_mut(&id) {
-                flight.open = flight.open.saturating_sub(1);
-                self.refused(id, refusal, now);
-            }
-        }
     }
 
     fn settle(&mut self, id: UnitId, outcome: Outcome) {

@@ -1,5 +1,6 @@
 //! Tests of the router, with nobody at the other end.
 
+use super::sending::LEADERLESS_MILLIS;
 use super::sweeps::Sweeping;
 use super::*;
 use crate::actors::group::event::Lead;

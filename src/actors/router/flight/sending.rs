@@ -1,0 +1,161 @@
+//! Where a unit goes, and how it leaves: with all others of this turn for the same place.
+
+use super::{Destination, Flight, Inner, Mode, Observer, Place, RETRY_MILLIS, Target};
+use crate::actors::group::event::{Event, ReplyTo};
+use crate::actors::mailbox::Undelivered;
+use crate::actors::peers::frames_of;
+use crate::ids::{GroupId, NodeId};
+use crate::net::message::{Outcome, PeerMessage, Refusal, Unit, UnitId, Work};
+use crate::net::quic::SendError;
+use crate::time::MonoMillis;
+
+/// How long the cluster port waits for a group to have a leader, milliseconds: somewhat longer than an
+/// election takes, and shorter than the time-outs that clients usually have.
+pub(super) const LEADERLESS_MILLIS: u64 = 1_500;
+
+impl Inner {
+    /// Where a unit goes. What was refused again and again goes by guess: the replica here may be one that
+    /// the group has done without for long.
+    fn leader_for(&self, group: GroupId, flight: &Flight) -> Option<NodeId> {
+        if let Target::Replica(_, node) = flight.target {
+            return Some(node);
+        }
+        let known = self.leader(group);
+        let news = known.is_some() && known != flight.asked;
+        if flight.pause_millis < RETRY_MILLIS.1 || news || known == Some(self.shared.node) {
+            return known;
+        }
+        let info = self.routing.as_ref()?.table().groups.get(&group);
+        info.map(|info| self.shared.finding.guesses.leader(group, info)).or(known)
+    }
+
+    /// Puts a unit into the outgoing batch of the leader's node, or lets it wait.
+    pub(super) fn send(&mut self, id: UnitId, now: MonoMillis) {
+        let Some(flight) = self.flights.get(&id) else { return };
+        let group = self.group(flight.target);
+        let mode = flight.mode;
+        // Whoever waits does so where the group is led, and long replies begin there.
+        let stays = matches!(flight.work, Work::Await(_) | Work::Forget(_) | Work::Piece(_));
+        let may_observe = flight.is_read && flight.observer != Observer::GaveUp && !stays;
+        if let (true, Some(group)) = (may_observe, group) {
+            self.shared.requests.count_read(group);
+        }
+        let mut observer = flight.observer;
+        let leader = group.and_then(|group| self.leader_for(group, flight));
+        let way = group
+            .filter(|_| mode == Mode::Cluster || leader.is_none())
+            .and_then(|group| self.way_round(group, leader, flight, now));
+        let destination = group.and_then(|group| match (mode, leader) {
+            (_, Some(leader)) if leader == self.shared.node => Some(Destination::Here(group)),
+            _ if may_observe && self.observes(group) => {
+                observer = Observer::Asked;
+                Some(Destination::Here(group))
+            }
+            _ if way.is_some() => way.map(Destination::Through),
+            (Mode::Here, _) => None,
+            (Mode::Cluster, Some(leader)) => Some(Destination::Peer(leader)),
+            (Mode::Cluster, None) => None,
+        });
+        let (Some(group), Some(destination)) = (group, destination) else {
+            let leader = group.and_then(|group| self.leader(group));
+            if mode == Mode::Here && (leader.is_some() || flight.has_waited(LEADERLESS_MILLIS, now))
+            {
+                self.settle(id, Outcome::NotDone(Refusal::NotLeader(leader)));
+            } else {
+                self.pause(id, Refusal::NotLeader(None), now);
+            }
+            return;
+        };
+        let asked = match destination {
+            Destination::Here(_) => Some(self.shared.node),
+            Destination::Peer(peer) => Some(peer),
+            Destination::Through(_) => leader,
+        };
+        // Two replicas would read one reply from two views, and an answer does not say whose it is.
+        if flight.open > 0 && flight.asked != asked && matches!(flight.work, Work::Piece(_)) {
+            return self.settle(id, Outcome::Unknown);
+        }
+        let is_new = !flight.is_read && flight.numbered.is_none();
+        let forwarded = !matches!(destination, Destination::Here(_));
+        let time = (forwarded && is_new).then(|| self.sessions.time(group, self.clock(now), now));
+        let flight = self.flights.get_mut(&id).expect("just seen");
+        if let Some(time) = time {
+            self.sessions.number(group, &mut flight.work, time);
+            flight.numbered = Some(group);
+        }
+        (flight.place, flight.observer) = (Place::Sent(destination, now), observer);
+        flight.asked = asked;
+        let unit = Unit { id, group, work: flight.work.clone() };
+        self.outgoing.entry(destination).or_default().push(unit);
+    }
+
+    pub(super) fn flush(&mut self) {
+        self.flush_scheduled = false;
+        let now = self.shared.mono();
+        for (destination, mut units) in std::mem::take(&mut self.outgoing) {
+            // What has settled since, perhaps as "not done", must not leave any more.
+            units.retain(|unit| self.flights.contains_key(&unit.id));
+            if units.is_empty() {
+                continue;
+            }
+            match destination {
+                Destination::Here(group) => {
+                    let ids = self.open(&units);
+                    let event = Event::Units(ReplyTo::Worker(self.worker), units);
+                    let sent =
+                        self.shared.try_send(group, event).map_err(|trouble| match trouble {
+                            Undelivered::NoReplica => Refusal::NoReplica,
+                            Undelivered::Full => Refusal::Busy,
+                        });
+                    if let (Err(Refusal::NoReplica), Some(id)) = (&sent, ids.first()) {
+                        self.asked_in_vain(*id, None);
+                    }
+                    self.rest(&ids);
+                    self.sent(ids, sent, now);
+                }
+                Destination::Peer(node) | Destination::Through(node) => {
+                    self.counters.forwarded(units.len());
+                    let say: fn(Vec<Unit>) -> PeerMessage = match destination {
+                        Destination::Through(_) => PeerMessage::Detour,
+                        _ => PeerMessage::Forward,
+                    };
+                    for units in frames_of(units, |unit| unit.work.bytes()) {
+                        let ids = self.open(&units);
+                        let sent = self.shared.peers.control(node, &say(units));
+                        if let (Err(SendError::NotConnected), Some(id)) = (&sent, ids.first()) {
+                            self.asked_in_vain(*id, None);
+                        }
+                        let sent = sent.map_err(|error| match error {
+                            SendError::TooLong => Refusal::TooLarge,
+                            SendError::Full | SendError::NotConnected => Refusal::Busy,
+                        });
+                        self.rest(&ids);
+                        self.sent(ids, sent, now);
+                    }
+                }
+            }
+        }
+    }
+
+    /// Counts a sending of each unit before it leaves: should anything panic now, it may have left.
+    pub(super) fn open(&mut self, units: &[Unit]) -> Vec<UnitId> {
+        let ids: Vec<UnitId> = units.iter().map(|unit| unit.id).collect();
+        for id in &ids {
+            if let Some(flight) = self.flights.get_mut(id) {
+                flight.open += 1;
+            }
+        }
+        ids
+    }
+
+    fn sent(&mut self, ids: Vec<UnitId>, sent: Result<(), Refusal>, now: MonoMillis) {
+        let Err(refusal) = sent else { return };
+        for id in ids {
+            self.rouse_one(id);
+            if let Some(flight) = self.flights.get_mut(&id) {
+                flight.open = flight.open.saturating_sub(1);
+                self.refused(id, refusal, now);
+            }
+        }
+    }
+}
