@@ -17,6 +17,7 @@ use crate::store::state::StateView;
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
+use std::hash::{BuildHasher, RandomState};
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -47,6 +48,8 @@ pub(super) struct Readings {
 /// One reply.
 struct Reading {
     tell: Tell,
+    /// Drawn by lot, and told before each piece: another reader of the same name has another view.
+    mark: i64,
     pieces: Mutex<Pieces>,
     changed: Condvar,
 }
@@ -138,7 +141,8 @@ impl Reading {
             asked: Instant::now(),
             is_wanted: true,
         };
-        Self { tell, pieces: Mutex::new(pieces), changed: Condvar::new() }
+        let mark = RandomState::new().hash_one(()).cast_signed();
+        Self { tell, mark, pieces: Mutex::new(pieces), changed: Condvar::new() }
     }
 
     /// Those before this one have come.
@@ -159,7 +163,8 @@ impl Reading {
         let at = number.checked_sub(pieces.first).map(|at| at as usize);
         if let Some(found) = at.and_then(|at| pieces.ready.get(at)) {
             pieces.asker = None;
-            answer(&self.tell, asker, Outcome::Done(vec![Reply::Bulk(found.clone())]));
+            let replies = vec![Reply::Integer(self.mark), Reply::Bulk(found.clone())];
+            answer(&self.tell, asker, Outcome::Done(replies));
         }
     }
 
@@ -350,7 +355,7 @@ mod tests {
         }
 
         fn piece(&self, store: &ModelStore, line: &[&str], number: u32) -> Piece {
-            self.ask(store, line, Some(number))[0].decode().expect("a piece")
+            self.ask(store, line, Some(number)).last().expect("a reply").decode().expect("a piece")
         }
     }
 
@@ -374,6 +379,14 @@ mod tests {
         assert!(count == 2_000 && number > 5, "{count} elements in {number} pieces");
         assert_eq!(client.ask(&store, &line, None), [Reply::Ok]);
         assert_eq!(client.piece(&store, &line, number), Piece::Gone, "nothing is kept of it");
+    }
+
+    #[test]
+    fn two_readers_of_one_name_have_different_marks() {
+        let (store, line) = (store(2_000), ["LRANGE", "list", "0", "-1"]);
+        let [one, other] = [Client::new(), Client::new()]
+            .map(|client| [0, 1].map(|number| client.ask(&store, &line, Some(number)).remove(0)));
+        assert!(one[0] == one[1] && other[0] == other[1] && one != other, "{one:?}, {other:?}");
     }
 
     #[test]

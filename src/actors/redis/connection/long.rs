@@ -31,6 +31,8 @@ struct Fetched {
     bucket: Bucket,
     /// The replica that reads it, once that is known.
     keeper: Option<Target>,
+    /// Of the reader that gave the first piece.
+    mark: Option<Reply>,
     words: Words,
 }
 
@@ -81,13 +83,30 @@ impl Fetched {
         {
             return Err(cluster::led_by(&self.router, self.bucket, leader));
         }
-        match settled.into_replies(1).pop() {
-            Some(Reply::Error(error)) => Err(error),
-            reply => reply
-                .and_then(|reply| reply.decode().ok())
-                .ok_or_else(|| ReplyError::not_done("the reply was not understood")),
-        }
+        piece_of(settled.into_replies(1), number, &mut self.mark)
     }
+}
+
+/// The piece of this number in an answer, unless another reader gave the first. That can be when
+/// they are asked for by way of a third node, which passes them on to whoever leads just then.
+fn piece_of(
+    mut replies: Vec<Reply>,
+    number: u32,
+    first: &mut Option<Reply>,
+) -> Result<Piece, ReplyError> {
+    let piece = match replies.pop() {
+        Some(Reply::Error(error)) => return Err(error),
+        reply => reply.and_then(|reply| reply.decode().ok()),
+    };
+    let piece = piece.ok_or_else(|| ReplyError::not_done("the reply was not understood"))?;
+    // Earlier releases tell none.
+    let mark = replies.pop();
+    if number == 0 {
+        *first = mark;
+    } else if matches!(piece, Piece::Part { .. }) && mark != *first {
+        return Ok(Piece::Gone);
+    }
+    Ok(piece)
 }
 
 impl Drop for Fetched {
@@ -113,6 +132,7 @@ impl Connection {
                 reply: self.caller.port.random(),
                 bucket,
                 keeper: None,
+                mark: None,
                 words: words.clone(),
             };
             let Some(redirect) = bring(&mut fetched, version, output).await? else { return Ok(()) };
@@ -189,5 +209,29 @@ async fn bring<S: AsyncRead + AsyncWrite + Unpin>(
             return Ok(None);
         }
         return Err(broken_off(&trouble));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn pieces_of_two_readers_are_not_put_together() {
+        let part = Piece::Part { head: None, elements: vec![Reply::Ok], is_last: false };
+        let answer = |mark: Option<i64>, piece: &Piece| {
+            Vec::from_iter(mark.map(Reply::Integer).into_iter().chain([Reply::encoded(piece)]))
+        };
+        for mark in [Some(1), None] {
+            let mut first = None;
+            for (number, mark, given, taken) in [
+                (0, mark, &part, &part),
+                (1, None, &Piece::Later, &Piece::Later),
+                (1, mark, &part, &part),
+                (2, Some(2), &part, &Piece::Gone),
+            ] {
+                assert_eq!(piece_of(answer(mark, given), number, &mut first).as_ref(), Ok(taken));
+            }
+        }
     }
 }
