@@ -3,35 +3,26 @@
 //! Functions of the script call each other without a call in Rust, so their depth costs memory alone. Ours may
 //! call back (`pcall`, `table.sort`, metatables): that goes into Rust's stack and is bounded.
 
+mod calls;
 mod operations;
 
 use super::code::{self, ALL, Comparison, Op, Outer, ROW, Register};
 use super::library;
-use super::meter::{Excess, Meter};
+use super::meter::Meter;
 use super::parser::Grammar;
-use super::value::{
-    Arguments, Body, Code, Function, Library, Machine, Native, Shared, Table, Text, Trouble, Value,
-};
+use super::value::{Body, Code, Function, Library, Machine, Shared, Table, Text, Trouble, Value};
 use crate::chance::Chance;
+use calls::Frame;
 use operations::{as_number, calculated};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-/// Calls inside each other, as in Lua.
-const FRAMES_MAX: usize = 20_000;
-/// Registers of all of them.
-const STACK_MAX: usize = 1_000_000;
-/// Calls from functions of ours inside each other.
-const DEPTH_MAX: usize = 100;
 /// Metatables that lead to each other.
 const METAS_MAX: usize = 100;
 /// Texts longer than this cost steps by their length when they are compared.
 const LONG: usize = 1024;
 /// So much of a text is shown in errors about it.
 const SHOWN_CHARS: usize = 42;
-/// A call moves so many values in a step.
-const VALUES_PER_STEP: usize = 4;
-const VALUE_BYTES: usize = size_of::<Value>();
 /// Steps that are counted at a time.
 const STEPS: u64 = 1_000;
 
@@ -75,39 +66,6 @@ pub trait Host {
         name: &str,
         arguments: Vec<Value>,
     ) -> Result<Vec<Value>, Trouble>;
-}
-
-struct Frame {
-    function: Rc<Function>,
-    code: Rc<Code>,
-    /// The next instruction.
-    at: usize,
-    base: usize,
-    /// Arguments beyond the parameters.
-    rest: Rest,
-    wanted: u8,
-}
-
-/// Values that a call has for as long as it lasts.
-#[derive(Default)]
-struct Rest {
-    values: Vec<Value>,
-    meter: Option<Rc<Meter>>,
-}
-
-impl Rest {
-    fn new(values: Vec<Value>, meter: &Rc<Meter>) -> Result<Self, Excess> {
-        meter.hold(values.len() * VALUE_BYTES)?;
-        Ok(Self { values, meter: Some(meter.clone()) })
-    }
-}
-
-impl Drop for Rest {
-    fn drop(&mut self) {
-        if let Some(meter) = &self.meter {
-            meter.release(self.values.len() * VALUE_BYTES);
-        }
-    }
 }
 
 pub(super) struct Vm<'h> {
@@ -164,28 +122,6 @@ impl<'h> Vm<'h> {
         &self.globals
     }
 
-    /// Runs a function: its results.
-    fn run(&mut self, function: &Value, arguments: Vec<Value>) -> Result<Vec<Value>, Trouble> {
-        if self.depth >= DEPTH_MAX {
-            return Err("C stack overflow".into());
-        }
-        let (at, frames, instruction) = (self.stack.len(), self.frames.len(), self.at);
-        self.stack.push(function.clone());
-        self.stack.extend(arguments);
-        self.depth += 1;
-        let done = self.enter(at, self.stack.len(), ALL).and_then(|()| self.finish(frames));
-        self.depth -= 1;
-        self.at = instruction;
-        if let Err(trouble) = done {
-            self.frames.truncate(frames);
-            self.stack.truncate(at);
-            return Err(trouble);
-        }
-        let results = self.stack[at..self.open].iter_mut().map(std::mem::take).collect();
-        self.stack.truncate(at);
-        Ok(results)
-    }
-
     /// Runs until so many frames are left.
     fn finish(&mut self, frames: usize) -> Result<(), Trouble> {
         let mut steps = 0;
@@ -216,129 +152,6 @@ impl<'h> Vm<'h> {
     fn line_at(&self, frames: usize, at: usize) -> Option<u32> {
         let frame = self.frames.get(frames.checked_sub(1)?)?;
         frame.code.function.lines.get(at.saturating_sub(1)).copied()
-    }
-
-    /// The registers of the present frame end here.
-    fn top(&self) -> usize {
-        self.frames.last().map_or(0, |frame| frame.base + frame.code.function.registers)
-    }
-
-    /// Begins a call whose function and arguments stand here. One of ours is done at once.
-    fn enter(&mut self, at: usize, end: usize, wanted: u8) -> Result<(), Trouble> {
-        self.moves(end - at)?;
-        match &self.stack[at] {
-            Value::Native(native) => {
-                let native: &'static Native = native;
-                self.enter_native(native, Value::Nil, (at, end), wanted)
-            }
-            Value::Function(function) => {
-                let function = function.clone();
-                match &function.body {
-                    Body::Native(native, own) => {
-                        self.enter_native(native, own.clone(), (at, end), wanted)
-                    }
-                    Body::Lua(code, _) => {
-                        let code = code.clone();
-                        self.enter_lua(function, code, (at, end), wanted)
-                    }
-                }
-            }
-            other => {
-                let other = other.clone();
-                let Some(handler) = self.handler(&other, "__call")? else {
-                    let text = format!("attempt to call {}", self.described(at, &other));
-                    return Err(text.into());
-                };
-                if !matches!(handler, Value::Function(_) | Value::Native(_)) {
-                    let text = format!("attempt to call {}", self.described(at, &other));
-                    return Err(text.into());
-                }
-                self.stack.truncate(end);
-                self.stack.insert(at, handler);
-                self.enter(at, end + 1, wanted)
-            }
-        }
-    }
-
-    /// So many values go from one place to another.
-    fn moves(&self, values: usize) -> Result<(), Excess> {
-        self.meter.step((values / VALUES_PER_STEP) as u64)
-    }
-
-    fn enter_native(
-        &mut self,
-        native: &'static Native,
-        own: Value,
-        (at, end): (usize, usize),
-        wanted: u8,
-    ) -> Result<(), Trouble> {
-        let list = self.stack[at + 1..end].iter_mut().map(std::mem::take).collect();
-        let results = (native.run)(self, Arguments { name: native.name, list, own })?;
-        let count = if wanted == ALL { results.len() } else { usize::from(wanted) };
-        let top = self.top().max(at + count);
-        self.resize(top)?;
-        let mut results = results.into_iter();
-        for place in &mut self.stack[at..at + count] {
-            *place = results.next().unwrap_or_default();
-        }
-        self.open = at + count;
-        Ok(())
-    }
-
-    fn enter_lua(
-        &mut self,
-        function: Rc<Function>,
-        code: Rc<Code>,
-        (at, end): (usize, usize),
-        wanted: u8,
-    ) -> Result<(), Trouble> {
-        if self.frames.len() >= FRAMES_MAX {
-            return Err("stack overflow".into());
-        }
-        let (base, parameters) = (at + 1, usize::from(code.function.parameters));
-        let behind = base + parameters;
-        let rest = if code.function.takes_more && end > behind {
-            let values = self.stack[behind..end].iter_mut().map(std::mem::take).collect();
-            Rest::new(values, &self.meter)?
-        } else {
-            Rest::default()
-        };
-        self.resize(base + code.function.registers)?;
-        for place in self.stack.iter_mut().take(behind).skip(end) {
-            *place = Value::Nil;
-        }
-        self.frames.push(Frame { function, code, at: 0, base, rest, wanted });
-        Ok(())
-    }
-
-    fn resize(&mut self, length: usize) -> Result<(), Trouble> {
-        if length > STACK_MAX {
-            return Err("stack overflow".into());
-        }
-        self.stack.resize_with(length, Value::default);
-        Ok(())
-    }
-
-    /// Ends the present call with the values that stand here.
-    fn leave(&mut self, from: usize, count: usize) -> Result<(), Trouble> {
-        let Some(frame) = self.frames.pop() else { return Ok(()) };
-        self.moves(count)?;
-        let to = frame.base - 1;
-        let wanted = if frame.wanted == ALL { count } else { usize::from(frame.wanted) };
-        for place in 0..wanted {
-            let value = if place < count {
-                std::mem::take(&mut self.stack[from + place])
-            } else {
-                Value::Nil
-            };
-            if to + place < self.stack.len() {
-                self.stack[to + place] = value;
-            } else {
-                self.stack.push(value);
-            }
-        }
-        self.open = to + wanted;
-        self.resize(self.top().max(self.open))
     }
 
     /// Runs instructions until so many frames are left.
@@ -569,21 +382,6 @@ impl<'h> Vm<'h> {
         });
         let outer = outer.collect();
         Ok(Function::made(&self.meter, Body::Lua(inside, outer))?)
-    }
-
-    fn rest(&mut self, at: usize, wanted: u8) -> Result<(), Trouble> {
-        let rest = self.frames.last().expect("it runs").rest.values.clone();
-        self.moves(rest.len())?;
-        let count = if wanted == ALL { rest.len() } else { usize::from(wanted) };
-        if self.stack.len() < at + count {
-            self.resize(at + count)?;
-        }
-        let mut rest = rest.into_iter();
-        for place in &mut self.stack[at..at + count] {
-            *place = rest.next().unwrap_or_default();
-        }
-        self.open = at + count;
-        Ok(())
     }
 
     fn prepare(&mut self, first: usize) -> Result<(), Trouble> {
