@@ -9,6 +9,7 @@ mod catchup;
 mod compare;
 mod disk;
 mod dumps;
+mod endless;
 mod eraft;
 mod failover;
 mod far;
@@ -73,6 +74,8 @@ enum Command {
     Tails(tails::Options),
     /// A huge sorted set beside a small one, and its removal
     Size(size::Options),
+    /// For how long scripts that never end hold up their group
+    Endless(endless::Options),
     /// What writers notice of a backup, and whether Redis loads it whole
     Backup(dumps::backup::Options),
     /// A restore beside as many SETs
@@ -129,6 +132,7 @@ async fn run(cli: Cli) -> anyhow::Result<bool> {
         Command::Growth(options) => growth::run(&cli.place, &options).await,
         Command::Tails(options) => tails::run(&cli.place, &options).await,
         Command::Size(options) => size::run(&cli.place, &options).await,
+        Command::Endless(options) => endless::run(&cli.place, &options).await,
         Command::Backup(options) => dumps::backup::run(&cli.place, &options).await,
         Command::Restore(options) => dumps::restore::run(&cli.place, &options).await,
         Command::Import(options) => dumps::import::run(&cli.place, &options).await,
