@@ -16,8 +16,12 @@ pub enum Cost {
     Row(usize),
     /// A key is taken into the hand, or a tree is changed.
     Touch,
-    /// So many bytes of a node are searched.
+    /// So many bytes are searched.
     Search(usize),
+    /// So many bytes are decoded or escaped, one by one.
+    Scan(usize),
+    /// So many values of a script are copied, or passed over.
+    Values(usize),
     /// An element of so many bytes is looked at: compared, hashed or copied.
     Look(usize),
     /// So many elements are made, sorted or merged.
@@ -45,6 +49,7 @@ impl Effort {
             Cost::Row(bytes) => 80 + bytes as u64 / 32,
             Cost::Touch => 25,
             Cost::Search(bytes) => bytes as u64 / 8,
+            Cost::Scan(count) | Cost::Values(count) => count as u64 / 2,
             Cost::Look(bytes) => 3 + bytes as u64 / 16,
             Cost::Elements(count) => count as u64 * 12,
             Cost::Buckets(count) => count as u64 * 2,

@@ -16,6 +16,8 @@ pub struct Limits {
     pub steps: u64,
     /// Units of [`Effort`].
     pub effort: u64,
+    /// Whether [toil](Meter::toil) counts among them.
+    pub counts_toil: bool,
     /// Bytes held at a time.
     pub bytes: usize,
 }
@@ -94,6 +96,13 @@ impl Meter {
     /// Counts what takes longer than its steps say. Too much of it ends the script with its next step.
     pub fn spend(&self, cost: Cost) {
         self.effort.spend(cost);
+    }
+
+    /// The same for what a single step goes through, which entries of early feature levels do not count.
+    pub fn toil(&self, cost: Cost) {
+        if self.limits.counts_toil {
+            self.spend(cost);
+        }
     }
 
     /// Counts the steps that it takes to go through so many bytes.

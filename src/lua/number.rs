@@ -1,7 +1,41 @@
 //! Numbers as text, as Lua reads and shows them.
 
+use super::meter::Meter;
+use crate::effort::Cost;
+
 /// The longest text that is read as a number, bytes.
 const TEXT_BYTES_MAX: usize = 1024;
+/// Up to so many digits fit 64 bits. For more, Rust's `dec2flt` may fall back on shifting all of them
+/// in decimal, as far as the exponent says.
+const QUICK_DIGITS: usize = 19;
+/// Of a number that Lua shows.
+const SHOWN_DIGITS: usize = 14;
+
+/// [`parse`] for a script that runs.
+pub(super) fn parse_for(meter: &Meter, text: &[u8]) -> Option<f64> {
+    let number = parse(text);
+    if (QUICK_DIGITS + 1..=TEXT_BYTES_MAX).contains(&text.len()) {
+        meter.toil(Cost::Scan(text.len()));
+        if let Some(number) = number {
+            let bits = if number.is_normal() { libm::frexp(number).1 } else { f64::MAX_EXP };
+            meter.toil(Cost::Digits(QUICK_DIGITS + bits.unsigned_abs() as usize / 3));
+        }
+    }
+    number
+}
+
+/// [`show`] for a script that runs.
+pub(super) fn show_for(meter: &Meter, number: f64) -> String {
+    weigh(meter, number);
+    show(number)
+}
+
+/// Counts that a number is shown. A fraction takes its time however few digits it has.
+pub(super) fn weigh(meter: &Meter, number: f64) {
+    if !is_short_and_whole(number) {
+        meter.toil(Cost::Digits(SHOWN_DIGITS));
+    }
+}
 
 /// The number that a text is, with blanks around it; decimal, or `0x` and hexadecimal digits.
 pub(super) fn parse(text: &[u8]) -> Option<f64> {
@@ -29,7 +63,7 @@ pub(super) fn parse(text: &[u8]) -> Option<f64> {
 
 /// As Lua shows it: with 14 digits at most.
 pub(super) fn show(number: f64) -> String {
-    general(number, 14, false)
+    general(number, SHOWN_DIGITS, false)
 }
 
 /// As C's `%.<precision>g`; `alternate` keeps zeros at the end.

@@ -19,9 +19,15 @@ impl Host for Alone {
     }
 }
 
+const LIMITS: Limits =
+    Limits { steps: 5_000_000, effort: 50_000_000, counts_toil: true, bytes: 16 * 1024 * 1024 };
+
 fn run(text: &str) -> Result<String, String> {
+    run_within(LIMITS, text)
+}
+
+fn run_within(limits: Limits, text: &str) -> Result<String, String> {
     let script = Script::new(text.as_bytes()).map_err(|wrong| wrong.to_string())?;
-    let limits = Limits { steps: 5_000_000, effort: 50_000_000, bytes: 16 * 1024 * 1024 };
     let words = [Bytes::from_static(b"one"), Bytes::from_static(b"two")];
     let run = Run { name: "test", lists: &[("ARGV", &words)], seed: 7, limits };
     script.run(&mut Alone, &run, |result| match result {
@@ -455,5 +461,45 @@ fn what_goes_too_far_ends() {
     ] {
         let found = run(script).unwrap_or_else(|trouble| trouble);
         assert!(found.starts_with(result), "{script}: {found}");
+    }
+}
+
+#[test]
+fn what_one_step_goes_through_counts() {
+    for (first, repeated) in [
+        ("local p = '[' .. big .. 'y]*'", "('y'):match(p)"),
+        ("local p, s = '[' .. ('x'):rep(400) .. 'y]*', ('y'):rep(100)", "s:match(p)"),
+        ("local p = '[' .. big", "pcall(string.match, 'y', p)"),
+        ("local by = ('%1'):rep(100)", "('y'):gsub('(x?)', by)"),
+        ("local t = {a = 1}", "rawget(t, big)"),
+        ("local t = {}", "rawset(t, big, 1)"),
+        ("local t = {[big] = 1}", "next(t, big)"),
+        ("local same = big .. ''", "rawequal(big, same)"),
+        (
+            "local t = {} for i = 1, 5e3 do t[-i] = 1 end for k in pairs(t) do t[k] = nil end",
+            "next(t)",
+        ),
+        ("local f = loadstring('return {' .. ('nil,'):rep(200) .. '}')", "f()"),
+        ("local t = {} for i = 1, 90 do t = setmetatable({}, {__index = t}) end", "local n = t[1]"),
+        ("", "next(math) next(math)"),
+        ("local t = {{}} for i = 2, 5e3 do t[i] = i end", "pcall(table.sort, t)"),
+        ("local t = {big, {}}", "pcall(table.concat, t)"),
+        ("local n = 0 local function f() n = n + 1 return n % 2 == 0 or big end", "pcall(load, f)"),
+        ("local s = big:sub(1, 2e3)", "pcall(assert, false, s)"),
+        ("local s = big:sub(1, 2e3)", "pcall(function() return _G[s] end)"),
+        ("", "tonumber(big, 16)"),
+        ("local s = '2.47032822920623272088284396e-324'", "local n = -s"),
+        ("local s = '2.47032822920623272088284396e-324'", "cjson.decode(s)"),
+        ("local n = 0.5", "local s = n .. n .. n .. n .. n .. n .. n .. n"),
+        ("local t = {} for i = 1, 9 do t[i + 0.5] = true end", "cjson.encode(t)"),
+        ("local f = ('%99d'):rep(12)", "f:format(1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12)"),
+    ] {
+        let script =
+            format!("local big = ('x'):rep(2e4) {first} for _ = 1, 200 do {repeated} end return 1");
+        let [without, with] = [false, true].map(|counts_toil| {
+            let limits = Limits { effort: 100_000, counts_toil, ..LIMITS };
+            run_within(limits, &script).unwrap_or_else(|trouble| trouble)
+        });
+        assert_eq!([without, with], ["1", "it ran for too long"], "{script}");
     }
 }

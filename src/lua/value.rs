@@ -2,6 +2,7 @@
 
 use super::code;
 use super::meter::{Excess, Meter, Part};
+use super::number;
 use crate::effort::Cost;
 use bytes::Bytes;
 use foldhash::fast::FixedState;
@@ -74,6 +75,8 @@ const TABLE_BYTES: usize = 160;
 const ELEMENT_BYTES: usize = 16;
 const FIELD_BYTES: usize = 56;
 const SHARED_BYTES: usize = 64;
+/// Texts longer than this cost by their length when they are compared, or looked for in a table.
+pub(super) const LONG: usize = 1024;
 
 /// A string.
 #[derive(Clone)]
@@ -105,6 +108,14 @@ impl Text {
     #[must_use]
     pub fn bytes(&self) -> &Bytes {
         &self.0.bytes
+    }
+
+    /// Counts that it is hashed and compared. Not where that is done: how often a table does it
+    /// differs between processors.
+    fn weigh(&self) {
+        if self.0.bytes.len() > LONG {
+            self.0.meter.toil(Cost::Bytes(2 * self.0.bytes.len()));
+        }
     }
 }
 
@@ -223,6 +234,7 @@ impl Library {
 
     /// The same as an ordinary table, for whoever goes through it.
     pub(super) fn table(&self, meter: &Rc<Meter>) -> Result<Table, Trouble> {
+        meter.toil(Cost::Elements(self.functions.len()));
         let table = Table::new(meter)?;
         for native in self.functions {
             table.set_name(native.name, Value::Native(native))?;
@@ -406,9 +418,22 @@ struct TableBody {
 #[derive(Clone, Debug)]
 struct Key(Value);
 
+impl Key {
+    fn of(value: Value) -> Self {
+        if let Value::Text(text) = &value {
+            text.weigh();
+        }
+        Self(value)
+    }
+}
+
 impl PartialEq for Key {
     fn eq(&self, other: &Self) -> bool {
-        self.0.is_same(&other.0)
+        match (&self.0, &other.0) {
+            // Weighed already.
+            (Value::Text(one), Value::Text(other)) => one == other,
+            (one, other) => one.is_same(other),
+        }
     }
 }
 
@@ -474,7 +499,7 @@ impl Table {
         if fields.is_empty() {
             return Value::Nil;
         }
-        fields.get(&Key(key.clone())).cloned().unwrap_or_default()
+        fields.get(&Key::of(key.clone())).cloned().unwrap_or_default()
     }
 
     /// The field of this name.
@@ -547,6 +572,7 @@ impl Table {
             }
             return Ok(());
         }
+        self.0.meter.toil(Cost::Elements(before - self.len()));
         while self.len() < before {
             self.push(Value::Nil)?;
         }
@@ -582,7 +608,7 @@ impl Table {
     }
 
     fn set_field(&self, key: Value, value: Value) -> Result<(), Trouble> {
-        let key = Key(key);
+        let key = Key::of(key);
         let is_nil = matches!(value, Value::Nil);
         let mut fields = self.0.fields.borrow_mut();
         if let Some(held) = fields.get_mut(&key) {
@@ -604,6 +630,8 @@ impl Table {
         if self.0.gone.get() > 8 && self.0.gone.get() * 2 > fields.len() {
             let bytes = FIELD_BYTES * self.0.gone.take();
             fields.retain(|_, value| !matches!(value, Value::Nil));
+            // Else each further time would clear all the room that it once had.
+            fields.shrink_to_fit();
             self.0.bytes.set(self.0.bytes.get().saturating_sub(bytes));
             self.0.meter.release(bytes);
         }
@@ -634,7 +662,7 @@ impl Table {
         let fields = self.0.fields.borrow();
         let mut at = match key {
             Value::Nil => 0,
-            key => match (place(key), fields.get_index_of(&Key(key.clone()))) {
+            key => match (place(key), fields.get_index_of(&Key::of(key.clone()))) {
                 (Some(place), _) if place < list.len() => place + 1,
                 (_, Some(place)) => list.len() + place + 1,
                 // The end of the list was taken away on the way through it.
@@ -660,6 +688,8 @@ impl Table {
                 return Ok(Some((key.0.clone(), value.clone())));
             }
         }
+        self.0.meter.toil(Cost::Values(at - from));
+        self.0.meter.step(0)?;
         Ok(None)
     }
 
@@ -769,6 +799,15 @@ impl Value {
         !matches!(self, Self::Nil | Self::Bool(false))
     }
 
+    /// A number, or a text that is one.
+    pub(super) fn as_number(&self) -> Option<f64> {
+        match self {
+            Self::Number(number) => Some(*number),
+            Self::Text(text) => number::parse_for(&text.0.meter, text.bytes()),
+            _ => None,
+        }
+    }
+
     /// Whether both are the same without asking a metatable.
     #[must_use]
     pub fn is_same(&self, other: &Self) -> bool {
@@ -777,7 +816,10 @@ impl Value {
             (Self::Bool(one), Self::Bool(other)) => one == other,
             #[expect(clippy::float_cmp, reason = "that is what equal means")]
             (Self::Number(one), Self::Number(other)) => one == other,
-            (Self::Text(one), Self::Text(other)) => one == other,
+            (Self::Text(one), Self::Text(other)) => {
+                one.weigh();
+                one == other
+            }
             (Self::Table(one), Self::Table(other)) => one.is_same(other),
             (Self::Function(one), Self::Function(other)) => Rc::ptr_eq(one, other),
             (Self::Native(one), Self::Native(other)) => std::ptr::eq(*one, *other),

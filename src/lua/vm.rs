@@ -12,15 +12,14 @@ use super::meter::Meter;
 use super::parser::Grammar;
 use super::value::{Body, Code, Function, Library, Machine, Shared, Table, Text, Trouble, Value};
 use crate::chance::Chance;
+use crate::effort::Cost;
 use calls::Frame;
-use operations::{as_number, calculated};
+use operations::calculated;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
 /// Metatables that lead to each other.
 const METAS_MAX: usize = 100;
-/// Texts longer than this cost steps by their length when they are compared.
-const LONG: usize = 1024;
 /// So much of a text is shown in errors about it.
 const SHOWN_CHARS: usize = 42;
 /// Steps that are counted at a time.
@@ -135,6 +134,7 @@ impl<'h> Vm<'h> {
         let line = self.line_at(self.frames.len(), self.at);
         match trouble {
             Trouble::Text(text) => {
+                self.meter.toil(Cost::Scan(text.len()));
                 let text = match line {
                     Some(line) => format!("{}:{line}: {text}", self.name),
                     None => text,
@@ -386,7 +386,7 @@ impl<'h> Vm<'h> {
 
     fn prepare(&mut self, first: usize) -> Result<(), Trouble> {
         for (at, what) in ["initial value", "limit", "step"].into_iter().enumerate() {
-            let Some(number) = as_number(&self.stack[first + at]) else {
+            let Some(number) = self.stack[first + at].as_number() else {
                 return Err(format!("'for' {what} must be a number").into());
             };
             self.stack[first + at] = Value::Number(number);

@@ -214,6 +214,7 @@ impl<'a> Redis<'a> {
         }
         let words = arguments.iter().map(word).collect::<Option<Vec<_>>>();
         let Some(words) = words else {
+            maker.meter.toil(Cost::Elements(arguments.len()));
             return refuse("Lua redis lib command arguments must be strings or integers");
         };
         maker.meter.step(20)?;
@@ -312,6 +313,7 @@ impl Host for Redis<'_> {
                 Self::call(self, &maker, words, true)?.unwrap_or_else(|error| error)
             }
             ("error_reply", [Value::Text(text)]) => {
+                meter.toil(Cost::Search(text.bytes().len()));
                 maker.field("err", maker.text(error_line(text))?)?
             }
             ("status_reply", [text @ Value::Text(_)]) => maker.field("ok", text.clone())?,
@@ -350,6 +352,8 @@ impl Host for Redis<'_> {
             }
             ("replicate_commands", _) => Value::Bool(true),
             ("acl_check_cmd", [name, ..]) => {
+                meter.toil(Cost::Elements(arguments.len()));
+                meter.toil(Cost::Scan(arguments.iter().filter_map(word).map(|it| it.len()).sum()));
                 if word(name).and_then(|name| lookup(&name)).is_none_or(|spec| !self.knows(spec)) {
                     return refuse("Invalid command passed to redis.acl_check_cmd()");
                 }

@@ -21,9 +21,12 @@ use values::Shown;
 /// What a script may take. These numbers are part of the replicated state machine. So many steps take a fifth of a
 /// second if they are plain ones, and so much effort about three seconds; a client waits ten for its answer. The
 /// groups of an apply thread wait meanwhile.
-const LIMITS: Limits = Limits { steps: 20_000_000, effort: 300_000_000, bytes: 64 * 1024 * 1024 };
+const LIMITS: Limits =
+    Limits { steps: 20_000_000, effort: 300_000_000, counts_toil: true, bytes: 64 * 1024 * 1024 };
 /// The first feature level at which effort has a limit.
 const EFFORT_LEVEL: u32 = 11;
+/// The first at which [toil](crate::lua::Meter::toil) counts.
+const TOIL_LEVEL: u32 = 12;
 
 /// The first feature level with [`Reply::BigNumber`].
 const BIG_NUMBERS_LEVEL: u32 = 8;
@@ -73,7 +76,10 @@ pub(in crate::kv) fn run(
     };
     let speaks_resp3 = redis.speaks_resp3.clone();
     let answer = prepared.script.run(&mut redis, &run, |result| match result {
-        Ok(value) => Shown { is_resp3: speaks_resp3.get(), has_big_numbers, room }.of(value),
+        Ok(value) => {
+            let (is_resp3, tells_excess) = (speaks_resp3.get(), limits.counts_toil);
+            Shown { is_resp3, has_big_numbers, tells_excess, room }.of(value)
+        }
         Err(trouble) => {
             let function = prepared.function.as_ref().map(|name| name.escape_ascii().to_string());
             Err(ended(&function.unwrap_or_else(|| eval.name.to_string()), run.name, trouble))
@@ -89,7 +95,8 @@ pub(in crate::kv) fn run(
 
 /// These limits as the entries of a feature level have them.
 fn at_level(limits: Limits, level: u32) -> Limits {
-    if level >= EFFORT_LEVEL { limits } else { Limits { effort: u64::MAX, ..limits } }
+    let effort = if level >= EFFORT_LEVEL { limits.effort } else { u64::MAX };
+    Limits { effort, counts_toil: level >= TOIL_LEVEL, ..limits }
 }
 
 /// The text of an error, and its line.

@@ -111,6 +111,8 @@ pub(super) struct Shown {
     pub(super) is_resp3: bool,
     /// All nodes know [`Reply::BigNumber`].
     pub(super) has_big_numbers: bool,
+    /// A map or set for which the script has no steps left is an error. Earlier levels cut it short.
+    pub(super) tells_excess: bool,
     /// Bytes that it may have.
     pub(super) room: usize,
 }
@@ -208,10 +210,19 @@ impl Shown {
         mut show: impl FnMut(&mut Self, &Value, &Value) -> Result<(), ReplyError>,
     ) -> Result<(), ReplyError> {
         let mut key = Value::Nil;
-        while let Ok(Some((next, value))) = table.next(&key) {
-            show(self, &next, &value)?;
-            key = next;
+        loop {
+            match table.next(&key) {
+                Ok(Some((next, value))) => {
+                    show(self, &next, &value)?;
+                    key = next;
+                }
+                Err(_) if self.tells_excess => {
+                    return Err(ReplyError::err(
+                        "the script's reply took too long to make. What it had written stays",
+                    ));
+                }
+                Ok(None) | Err(_) => return Ok(()),
+            }
         }
-        Ok(())
     }
 }

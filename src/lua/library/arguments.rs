@@ -53,12 +53,7 @@ impl Arguments {
     }
 
     pub(super) fn number(&self, at: usize) -> Result<f64, Trouble> {
-        let number = match self.list.get(at) {
-            Some(Value::Number(number)) => Some(*number),
-            Some(Value::Text(text)) => number::parse(text.bytes()),
-            _ => None,
-        };
-        number.ok_or_else(|| self.unfit(at, "number"))
+        self.list.get(at).and_then(Value::as_number).ok_or_else(|| self.unfit(at, "number"))
     }
 
     /// A whole number: what lies behind the point does not count.

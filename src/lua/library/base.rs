@@ -1,6 +1,7 @@
 //! What Lua has outside of its libraries.
 
 use super::arguments::{Answer, text};
+use crate::effort::Cost;
 use crate::lua::number;
 use crate::lua::value::{Arguments, Machine, Native, Text, Trouble, Value};
 
@@ -177,6 +178,7 @@ fn load(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
         match machine.call(&source, Vec::new())?.into_iter().next() {
             Some(Value::Text(part)) if !part.bytes().is_empty() => {
                 machine.meter().has_room(whole.len() + part.bytes().len())?;
+                machine.meter().toil(Cost::Search(part.bytes().len()));
                 whole.extend_from_slice(part.bytes());
             }
             None | Some(Value::Nil | Value::Text(_)) => return made(machine, &whole),
@@ -202,7 +204,10 @@ fn caught(machine: &dyn Machine, trouble: Trouble) -> Result<Value, Trouble> {
             _ => Value::Table(table),
         }),
         Trouble::Error(value, _) => Ok(value),
-        Trouble::Text(message) => text(machine, message),
+        Trouble::Text(message) => {
+            machine.meter().toil(Cost::Scan(message.len()));
+            text(machine, message)
+        }
         excess @ Trouble::Excess(_) => Err(excess),
     }
 }
@@ -258,17 +263,13 @@ fn tonumber(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
     }
     let base = arguments.integer_or(1, 10)?;
     if base == 10 {
-        let number = match arguments.any(0)? {
-            Value::Number(number) => Some(number),
-            Value::Text(text) => number::parse(text.bytes()),
-            _ => None,
-        };
-        return Ok(vec![number.map_or(Value::Nil, Value::Number)]);
+        return Ok(vec![arguments.any(0)?.as_number().map_or(Value::Nil, Value::Number)]);
     }
     let Some(base) = u32::try_from(base).ok().filter(|base| (2..=36).contains(base)) else {
         return Err(arguments.bad(1, "base out of range"));
     };
     let text = arguments.text(0)?;
+    machine.meter().toil(Cost::Scan(text.len()));
     let text = String::from_utf8_lossy(&text).trim().to_ascii_lowercase();
     let digits = text.strip_prefix("0x").filter(|_| base == 16).unwrap_or(&text);
     let number = u64::from_str_radix(digits, base).ok();
@@ -290,7 +291,7 @@ pub(super) fn shown(machine: &mut dyn Machine, value: &Value) -> Result<Value, T
         Value::Text(_) => return Ok(value.clone()),
         Value::Nil => "nil".to_owned(),
         Value::Bool(yes) => yes.to_string(),
-        Value::Number(number) => number::show(*number),
+        Value::Number(number) => number::show_for(machine.meter(), *number),
         Value::Table(table) => format!("table: 0x{:014x}", table.name()),
         Value::Library(library) => format!("table: builtin: {}", library.name),
         Value::Function(function) => format!("function: 0x{:014x}", function.name),

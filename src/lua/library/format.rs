@@ -34,7 +34,11 @@ pub(super) fn format(machine: &mut dyn Machine, arguments: Arguments) -> Answer 
         let letter = rest.first().copied().unwrap_or(0);
         rest = rest.get(1..).unwrap_or_default();
         at += 1;
+        let before = result.len();
         spec.write(machine, &arguments, (letter, at), &mut result)?;
+        if letter != b's' {
+            machine.meter().toil(Cost::Scan(result.len() - before));
+        }
         machine.meter().has_room(result.len())?;
     }
     result.extend_from_slice(rest);
@@ -89,6 +93,7 @@ impl Spec {
             b'X' => self.digits(self.mark("0X"), &format!("{:X}", arguments.integer(at)?), result),
             b'e' | b'E' | b'f' | b'g' | b'G' => {
                 let value = arguments.number(at)?;
+                number::weigh(machine.meter(), value);
                 let shown = self.float(letter, value.abs());
                 machine.meter().spend(Cost::Digits(shown.len() + self.precision.unwrap_or(0)));
                 let is_negative = value.is_sign_negative() && !value.is_nan();

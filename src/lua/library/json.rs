@@ -2,6 +2,7 @@
 
 use super::arguments::{Answer, text};
 use crate::effort::Cost;
+use crate::lua::meter::Meter;
 use crate::lua::number;
 use crate::lua::value::{Arguments, Machine, Native, Table, Text, Trouble, Value};
 
@@ -153,6 +154,7 @@ impl Writer<'_> {
             return Ok(());
         }
         let precision = usize::try_from(get(self.machine, "encode_number_precision")).unwrap_or(14);
+        number::weigh(self.machine.meter(), value);
         self.json.extend_from_slice(number::general(value, precision, false).as_bytes());
         Ok(())
     }
@@ -169,7 +171,11 @@ impl Writer<'_> {
                 b'\n' => self.json.extend_from_slice(b"\\n"),
                 0x0c => self.json.extend_from_slice(b"\\f"),
                 b'\r' => self.json.extend_from_slice(b"\\r"),
-                0..0x20 | 0x7f => self.json.extend_from_slice(format!("\\u{byte:04x}").as_bytes()),
+                0..0x20 | 0x7f => {
+                    let [high, low] = [byte >> 4, byte & 0xf]
+                        .map(|digit| b"0123456789abcdef"[usize::from(digit)]);
+                    self.json.extend_from_slice(&[b'\\', b'u', b'0', b'0', high, low]);
+                }
                 byte => self.json.push(*byte),
             }
         }
@@ -349,7 +355,11 @@ impl Reader<'_> {
             [first, ..] => first.is_ascii_digit(),
             [] => false,
         };
-        let number = if is_plain || self.takes_all_numbers { number(word) } else { None };
+        let number = if is_plain || self.takes_all_numbers {
+            number(self.machine.meter(), word)
+        } else {
+            None
+        };
         match number {
             Some(number) => {
                 self.at += length;
@@ -486,8 +496,8 @@ impl Reader<'_> {
 }
 
 /// As C reads it: also `inf` and `nan`.
-fn number(word: &[u8]) -> Option<f64> {
-    number::parse(word).or_else(|| {
+fn number(meter: &Meter, word: &[u8]) -> Option<f64> {
+    number::parse_for(meter, word).or_else(|| {
         let word = std::str::from_utf8(word).ok()?.to_ascii_lowercase();
         let (sign, name) = word.strip_prefix('-').map_or((1.0, word.as_str()), |name| (-1.0, name));
         match name {

@@ -4,7 +4,8 @@
 //! script, and the depth is bounded.
 
 use super::arguments::{Answer, place, text as text_value};
-use crate::lua::meter::Meter;
+use crate::effort::Cost;
+use crate::lua::meter::{Excess, Meter};
 use crate::lua::number;
 use crate::lua::value::{Arguments, Function, Machine, Native, Table, Text, Trouble, Value};
 use bytes::Bytes;
@@ -85,7 +86,7 @@ impl<'a> Matcher<'a> {
                     let end = self.class_end(at + 2)?;
                     let before = from.checked_sub(1).map_or(0, |before| self.text[before]);
                     let here = self.text.get(from).copied().unwrap_or(0);
-                    if self.fits(before, at + 2, end) || !self.fits(here, at + 2, end) {
+                    if self.fits(before, at + 2, end)? || !self.fits(here, at + 2, end)? {
                         return Ok(None);
                     }
                     at = end;
@@ -99,7 +100,7 @@ impl<'a> Matcher<'a> {
                 _ => {}
             }
             let end = self.class_end(at)?;
-            let fits = self.text.get(from).is_some_and(|byte| self.fits(*byte, at, end));
+            let fits = self.fits_at(from, at, end)?;
             match self.pattern.get(end) {
                 Some(b'?') => {
                     if fits && let Some(found) = self.run(from + 1, end + 1)? {
@@ -117,8 +118,10 @@ impl<'a> Matcher<'a> {
     }
 
     fn longest(&mut self, from: usize, at: usize, end: usize) -> Result<Option<usize>, Trouble> {
-        let rest = &self.text[from..];
-        let count = rest.iter().take_while(|byte| self.fits(**byte, at, end)).count();
+        let mut count = 0;
+        while self.fits_at(from + count, at, end)? {
+            count += 1;
+        }
         self.meter.step(count as u64)?;
         for count in (0..=count).rev() {
             if let Some(found) = self.run(from + count, end + 1)? {
@@ -138,7 +141,7 @@ impl<'a> Matcher<'a> {
             if let Some(found) = self.run(from, end + 1)? {
                 return Ok(Some(found));
             }
-            if !self.text.get(from).is_some_and(|byte| self.fits(*byte, at, end)) {
+            if !self.fits_at(from, at, end)? {
                 return Ok(None);
             }
             from += 1;
@@ -214,11 +217,15 @@ impl<'a> Matcher<'a> {
                 // A bracket at the start stands for itself.
                 loop {
                     match self.pattern.get(end) {
-                        None => return Err("malformed pattern (missing ']')".into()),
+                        None => {
+                            self.meter.toil(Cost::Search(end - at));
+                            return Err("malformed pattern (missing ']')".into());
+                        }
                         Some(b'%') => end += 2,
                         Some(_) => end += 1,
                     }
                     if self.pattern.get(end) == Some(&b']') {
+                        self.meter.toil(Cost::Search(end - at));
                         return Ok(end + 1);
                     }
                 }
@@ -227,15 +234,24 @@ impl<'a> Matcher<'a> {
         }
     }
 
-    fn fits(&self, byte: u8, at: usize, end: usize) -> bool {
-        match &self.pattern[at..end] {
+    /// Whether the text has a byte here, and that is of the class which stands there in the pattern.
+    fn fits_at(&self, here: usize, at: usize, end: usize) -> Result<bool, Excess> {
+        self.text.get(here).map_or(Ok(false), |byte| self.fits(*byte, at, end))
+    }
+
+    fn fits(&self, byte: u8, at: usize, end: usize) -> Result<bool, Excess> {
+        let is_in = |set: &[u8]| {
+            self.meter.toil(Cost::Search(set.len()));
+            self.meter.step(0).map(|()| is_in(byte, set))
+        };
+        Ok(match &self.pattern[at..end] {
             [b'.'] => true,
             [b'%', class] => is_of(byte, *class),
-            [b'[', b'^', set @ .., b']'] => !is_in(byte, set),
-            [b'[', set @ .., b']'] => is_in(byte, set),
+            [b'[', b'^', set @ .., b']'] => !is_in(set)?,
+            [b'[', set @ .., b']'] => is_in(set)?,
             [single] => *single == byte,
             _ => false,
-        }
+        })
     }
 
     /// The captures; all that fits if there are none.
@@ -464,7 +480,9 @@ fn replace(
     };
     match value {
         Value::Text(text) => append(matcher.meter, result, text.bytes())?,
-        Value::Number(number) => result.extend_from_slice(number::show(number).as_bytes()),
+        Value::Number(number) => {
+            result.extend_from_slice(number::show_for(matcher.meter, number).as_bytes())
+        }
         Value::Nil | Value::Bool(false) => {
             append(matcher.meter, result, &matcher.text[whole.0..whole.1])?;
         }
@@ -488,6 +506,7 @@ fn written(
             result.push(*byte);
             continue;
         }
+        matcher.meter.toil(Cost::Elements(1));
         match bytes.next() {
             Some(b'0') => append(matcher.meter, result, &matcher.text[whole.0..whole.1])?,
             Some(digit @ b'1'..=b'9') => {

@@ -2,6 +2,7 @@
 
 use super::arguments::{Answer, text};
 use crate::effort::Cost;
+use crate::lua::number;
 use crate::lua::value::{Arguments, Machine, Native, Text, Trouble, Value};
 
 /// The largest number, bytes.
@@ -110,7 +111,10 @@ fn pack(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
             }
             b'd' => packed.extend(format.ordered(arguments.number(at)?.to_le_bytes().to_vec())),
             b'c' | b's' => {
-                let bytes = arguments.text(at)?;
+                let bytes = match arguments.get(at) {
+                    Value::Number(number) => number::show_for(machine.meter(), number).into(),
+                    _ => arguments.text(at)?,
+                };
                 let size = if size == 0 { bytes.len() } else { size };
                 let bytes = bytes.get(..size);
                 let bytes = bytes.ok_or_else(|| arguments.bad(at, "string too short"))?;

@@ -41,11 +41,12 @@ fn concat(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
         match table.get(&at(place)) {
             Value::Text(text) => joined.extend_from_slice(text.bytes()),
             Value::Number(number) => {
-                let shown = number::show(number);
+                let shown = number::show_for(machine.meter(), number);
                 machine.meter().spend(Cost::Digits(shown.len()));
                 joined.extend_from_slice(shown.as_bytes());
             }
             other => {
+                machine.meter().toil(Cost::Search(joined.len()));
                 let kind = other.kind();
                 let text = format!("invalid value ({kind}) at index {place} in table for 'concat'");
                 return Err(text.into());
@@ -147,6 +148,7 @@ fn sort(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
     let order = arguments.get(1);
     // Whoever compares may look at the table.
     let mut list = table.with_list(|list| list.clone())?;
+    machine.meter().toil(Cost::Values(list.len()));
     machine.meter().hold(list.len() * 32)?;
     let mut run = 1;
     let mut done = Ok(());

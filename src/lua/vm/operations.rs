@@ -1,9 +1,11 @@
 //! What operators do with values: fields, arithmetic, comparison, joining, and what metatables say of them.
 
-use super::{LONG, METAS_MAX, Vm, nonexistent};
+use super::{METAS_MAX, Vm, nonexistent};
+use crate::effort::Cost;
 use crate::lua::code::{Arithmetic, Register};
+use crate::lua::meter::Meter;
 use crate::lua::number;
-use crate::lua::value::{Machine as _, Text, Trouble, Value};
+use crate::lua::value::{LONG, Machine as _, Text, Trouble, Value};
 use std::cmp::Ordering;
 
 impl Vm<'_> {
@@ -67,6 +69,7 @@ impl Vm<'_> {
                 }
                 Some(next) => object = next,
             }
+            self.meter.toil(Cost::Elements(1));
         }
         Err("loop in gettable".into())
     }
@@ -98,6 +101,7 @@ impl Vm<'_> {
                 }
                 Some(next) => object = next,
             }
+            self.meter.toil(Cost::Elements(1));
         }
         Err("loop in settable".into())
     }
@@ -131,7 +135,7 @@ impl Vm<'_> {
     ) -> Result<Value, Trouble> {
         let places = [base + usize::from(one), base + usize::from(other)];
         let (left, right) = (self.stack[places[0]].clone(), self.stack[places[1]].clone());
-        if let (Some(left), Some(right)) = (as_number(&left), as_number(&right)) {
+        if let (Some(left), Some(right)) = (left.as_number(), right.as_number()) {
             return Ok(Value::Number(calculated(kind, left, right)));
         }
         let event = match kind {
@@ -145,7 +149,7 @@ impl Vm<'_> {
         if let Some(handler) = self.either(&left, &right, event)? {
             return self.one(&handler, vec![left, right]);
         }
-        let wrong = usize::from(as_number(&left).is_some());
+        let wrong = usize::from(left.as_number().is_some());
         let what = self.described(places[wrong], if wrong == 0 { &left } else { &right });
         Err(format!("attempt to perform arithmetic on {what}").into())
     }
@@ -165,7 +169,7 @@ impl Vm<'_> {
     pub(super) fn negate(&mut self, base: usize, from: Register) -> Result<Value, Trouble> {
         let place = base + usize::from(from);
         let value = self.stack[place].clone();
-        if let Some(number) = as_number(&value) {
+        if let Some(number) = value.as_number() {
             return Ok(Value::Number(-number));
         }
         match self.handler(&value, "__unm")? {
@@ -257,7 +261,7 @@ impl Vm<'_> {
                 match part {
                     Value::Text(text) => joined.extend_from_slice(text.bytes()),
                     Value::Number(number) => {
-                        joined.extend_from_slice(number::show(*number).as_bytes())
+                        joined.extend_from_slice(number::show_for(&self.meter, *number).as_bytes())
                     }
                     _ => {}
                 }
@@ -268,15 +272,20 @@ impl Vm<'_> {
         let mut joined = self.stack[parts.end - 1].clone();
         for place in parts.rev().skip(1) {
             let left = self.stack[place].clone();
-            joined = if let (Some(one), Some(other)) = (as_text(&left), as_text(&joined)) {
+            joined = if let (Some(one), Some(other)) =
+                (as_text(&self.meter, &left), as_text(&self.meter, &joined))
+            {
                 self.meter.has_room(one.len() + other.len())?;
                 self.meter.walk(one.len() + other.len())?;
                 Value::Text(Text::new(&self.meter, [one, other].concat())?)
             } else if let Some(handler) = self.either(&left, &joined, "__concat")? {
                 self.one(&handler, vec![left, joined])?
             } else {
-                let wrong =
-                    if as_text(&left).is_none() { (place, &left) } else { (place + 1, &joined) };
+                let wrong = if as_text(&self.meter, &left).is_none() {
+                    (place, &left)
+                } else {
+                    (place + 1, &joined)
+                };
                 let what = self.described(wrong.0, wrong.1);
                 return Err(format!("attempt to concatenate {what}").into());
             };
@@ -298,20 +307,11 @@ pub(super) fn calculated(kind: Arithmetic, one: f64, other: f64) -> f64 {
     }
 }
 
-/// A number, or a text that is one.
-pub(in crate::lua) fn as_number(value: &Value) -> Option<f64> {
-    match value {
-        Value::Number(number) => Some(*number),
-        Value::Text(text) => number::parse(text.bytes()),
-        _ => None,
-    }
-}
-
 /// A text, or a number as one.
-fn as_text(value: &Value) -> Option<bytes::Bytes> {
+fn as_text(meter: &Meter, value: &Value) -> Option<bytes::Bytes> {
     match value {
         Value::Text(text) => Some(text.bytes().clone()),
-        Value::Number(number) => Some(number::show(*number).into()),
+        Value::Number(number) => Some(number::show_for(meter, *number).into()),
         _ => None,
     }
 }

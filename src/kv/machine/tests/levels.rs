@@ -164,6 +164,26 @@ fn what_libraries_of_lua_go_through_counts() {
 }
 
 #[test]
+fn what_one_step_of_a_script_goes_through_counts() {
+    let text = "local s = ('x'):rep(8e6) for _ = 1, 1300 do rawequal(s, s) end return 1";
+    let script = parsed(&["EVAL", text, "0"]);
+    assert_eq!(Replica::new().run_at(11, &script), Reply::Integer(1));
+    assert!(error(&Replica::new().run_at(12, &script)).contains("ran for too long"));
+}
+
+#[test]
+fn a_reply_that_takes_too_long_to_make_is_not_cut_short() {
+    // Each walk through the set takes a step for eight fields that are gone.
+    let text = "local set, all = {}, {} for i = 1, 4e5 do set[-i] = true end
+        for i = 2, 4e5 - 1 do set[-i] = nil end
+        for i = 1, 500 do all[i] = {set = set} end return all";
+    let script = parsed(&["EVAL", text, "0"]);
+    let Reply::Array(sets) = Replica::new().run_at(11, &script) else { panic!("no list") };
+    assert_ne!(sets.first(), sets.last(), "old entries are applied as they were");
+    assert!(error(&Replica::new().run_at(12, &script)).contains("took too long to make"));
+}
+
+#[test]
 fn a_script_adds_fractions_as_clients_do() {
     let text = "redis.call('set', 'k', '1e30') return redis.call('incrbyfloat', 'k', 1)";
     let sums = [10, 11].map(|level| Replica::new().run_at(level, &parsed(&["EVAL", text, "0"])));
