@@ -689,6 +689,7 @@ impl Table {
             }
         }
         self.0.meter.toil(Cost::Values(at - from));
+        // Whoever makes a reply of tables takes no step that would notice.
         self.0.meter.step(0)?;
         Ok(None)
     }

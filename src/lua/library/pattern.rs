@@ -242,6 +242,7 @@ impl<'a> Matcher<'a> {
     fn fits(&self, byte: u8, at: usize, end: usize) -> Result<bool, Excess> {
         let is_in = |set: &[u8]| {
             self.meter.toil(Cost::Search(set.len()));
+            // One step may try a set for every byte of the text: it must end on the way.
             self.meter.step(0).map(|()| is_in(byte, set))
         };
         Ok(match &self.pattern[at..end] {

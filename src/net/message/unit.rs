@@ -56,7 +56,7 @@ pub enum Work {
     /// Whoever sent these [`Work::Await`] does not wait any more; answered with OK.
     Forget(Vec<UnitId>),
     /// A piece of a reply of any size, answered with a [`Piece`]; data groups only, from feature level 5 on.
-    /// A number that tells its reader from others may stand before it: all releases take the last reply for the piece.
+    /// The piece is the answer's last reply; its reader's mark, a number, may stand before it.
     Piece(Wanted),
     /// Writes of the group are to wait for others, or to go on; answered with 1 if they have waited until now. Data
     /// groups only, from feature level 6 on.

@@ -71,7 +71,7 @@ impl Inner {
             Destination::Peer(peer) => Some(peer),
             Destination::Through(_) => leader,
         };
-        // Two replicas would read one reply from two views, and an answer does not say whose it is.
+        // Two replicas would read one reply from two views, and an answer does not name its node.
         if flight.open > 0 && flight.asked != asked && matches!(flight.work, Work::Piece(_)) {
             return self.settle(id, Outcome::Unknown);
         }
