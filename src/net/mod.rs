@@ -20,5 +20,7 @@ mod places;
 pub mod quic;
 pub mod resp;
 pub(crate) mod seldom;
+#[cfg(test)]
+mod test_port;
 pub mod tls;
 pub mod wire;

@@ -45,7 +45,7 @@ mod tests {
         node.http = address.to_string();
         let said = check(&plan).unwrap_err().to_string();
         assert!(said.contains(&address.to_string()) && said.contains("--http-port"), "{said}");
-        drop(taken);
+        plan.nodes[0].http = "127.0.0.1:0".into();
         check(&plan).unwrap();
     }
 }

@@ -253,8 +253,8 @@ mod tests {
                     },
                 }),
             };
-            let any = SocketAddr::from(([127, 0, 0, 1], 0));
-            let server = HttpServer::bind(any, pages.clone()).await.unwrap();
+            let port = crate::net::test_port::reserved();
+            let server = HttpServer::bind(port, pages.clone()).await.unwrap();
             let address = server.address();
             let (stop, stopped) = oneshot::channel::<()>();
             let running = tokio::task::spawn_local(server.run(async {

@@ -5,6 +5,7 @@ mod raw;
 use super::*;
 use crate::ids::{BootId, ClusterId, Incarnation, NodeId};
 use crate::limits::{FRAME_BYTES_MAX, LANE_BYTES_MAX, RAFT_LANE_FRAMES_MAX};
+use crate::net::test_port::reserved;
 use crate::net::tls::{Identity, Role, create_ca, issue};
 use crate::net::wire::{CloseCode, CloseReason, Hello, Lane, PROTOCOL_NEWEST, PROTOCOL_OLDEST};
 use bytes::Bytes;
@@ -512,7 +513,7 @@ async fn bulk_does_not_delay_raft() {
 async fn bounds_hold_with_a_peer_that_does_not_read() {
     let ca = Authority::new();
     let two = bind(&ca.node(2), &Sink::keeping());
-    let to_one = two.peer(NodeId(1), "127.0.0.1:9");
+    let to_one = two.peer(NodeId(1), reserved().to_string());
     let _deaf = raw::deaf_peer(&ca.node(1), &address(&two)).await;
     until("connected", || to_one.is_connected()).await;
 
@@ -604,8 +605,8 @@ fn a_killed_and_restarted_peer_is_noticed_at_once() {
             start.elapsed()
         };
 
-        let victim = start_victim(ANY);
-        let port = victim.endpoint.local_address().unwrap();
+        let port = reserved();
+        let victim = start_victim(port);
         let handle = survivor.endpoint.peer(NodeId(victim_id), port.to_string());
         wait("connect", &mut || handle.is_connected() && victim_sink.events().len() == 1);
         victim.kill();
@@ -634,7 +635,7 @@ fn a_killed_and_restarted_peer_is_noticed_at_once() {
 #[tokio::test]
 async fn a_dead_peer_is_dialed_calmly() {
     let ca = Authority::new();
-    let free = std::net::UdpSocket::bind(ANY).unwrap().local_addr().unwrap();
+    let free = reserved();
     let sink = Sink::keeping();
     let one = bind(&ca.node(1), &sink);
     let to_two = one.peer(NodeId(2), free.to_string());
