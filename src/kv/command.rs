@@ -463,6 +463,16 @@ impl Command {
         first
     }
 
+    /// Whether it runs a script or a function, by itself or within a transaction.
+    pub(super) fn has_script(&self) -> bool {
+        match self {
+            Self::Eval(_) | Self::Call { .. } => true,
+            Self::Limited { command, .. } | Self::Traced(command) => command.has_script(),
+            Self::Together { commands, .. } => commands.iter().any(Self::has_script),
+            _ => false,
+        }
+    }
+
     /// All its keys, as its client knows them.
     #[must_use]
     pub fn shown_keys(&self) -> BTreeSet<Bytes> {

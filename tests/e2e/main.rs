@@ -89,6 +89,7 @@ mod rights;
 mod rolling;
 mod run_contract;
 mod saved;
+mod scripts;
 mod sentinel;
 mod service;
 mod size;

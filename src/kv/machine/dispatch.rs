@@ -28,7 +28,10 @@ impl Machine {
             self.clear_desk(rows);
         }
         match command {
-            Command::Together { watched, commands } => self.run_together(rows, watched, commands),
+            Command::Together { watched, commands } => {
+                self.runaways.admit(command, self.budget.level())?;
+                self.run_together(rows, watched, commands)
+            }
             Command::Watch { keys } => self.watch(keys),
             Command::Eval(_) | Command::Call { .. } if command.is_write() => {
                 self.eval(rows, command, None)
@@ -219,10 +222,11 @@ impl Machine {
                 self.whole(rows, what, *database, *random)
             }
             Command::Together { watched, commands } if !command.is_write() => {
+                self.runaways.admit(command, self.budget.level())?;
                 if !self.are_unchanged(watched)? {
                     return Ok(Reply::NilArray);
                 }
-                let replies = self.read_all(rows, commands, now);
+                let replies = self.read_each(rows, commands, now);
                 let elsewhere = replies.iter().find_map(|reply| match reply {
                     Reply::Redirect(redirect) => Some(*redirect),
                     _ => None,

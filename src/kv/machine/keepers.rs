@@ -47,6 +47,10 @@ impl<R: Rows> Keeper for Writing<'_, R> {
         self.machine.effort.take()
     }
 
+    fn ran_away(&self) {
+        self.machine.runaways.count();
+    }
+
     fn time(&self) -> UnixMillis {
         self.machine.meta.time
     }
@@ -82,6 +86,10 @@ impl<R: Rows> Keeper for Reading<'_, R> {
 
     fn effort(&mut self) -> u64 {
         self.machine.effort.take()
+    }
+
+    fn ran_away(&self) {
+        self.machine.runaways.count();
     }
 
     fn time(&self) -> UnixMillis {
@@ -135,6 +143,7 @@ impl Machine {
             return self.run(rows, command);
         };
         self.serves(eval)?;
+        self.runaways.admit(command, self.budget.level())?;
         let prepared = match command {
             Command::Call { function, .. } => self.functions.find(function, false)?,
             _ => self.scripts.take(eval, self.budget.level())?,
@@ -160,6 +169,7 @@ impl Machine {
             return self.answer(rows, command, now);
         };
         self.serves(eval)?;
+        self.runaways.admit(command, self.budget.level())?;
         let prepared = match command {
             Command::Call { function, .. } => self.functions.find(function, true)?,
             _ => self.scripts.find(eval, self.budget.level())?,

@@ -13,6 +13,7 @@ use super::ledger::MoveLedger;
 use super::libraries::Functions;
 use super::meta::Meta;
 use super::notes::Notes;
+use super::runaways::Runaways;
 use super::scripts::Scripts;
 use super::trees::{PER_ENTRY, PER_TICK, Trees};
 use super::watches::Watches;
@@ -136,6 +137,7 @@ pub struct Machine {
     pub(super) work: Cell<u64>,
     /// What they have taken in time.
     pub(super) effort: Effort,
+    pub(super) runaways: Runaways,
 }
 
 const SESSION: &[u8] = b"session";
@@ -227,6 +229,7 @@ impl Machine {
             moment: None,
             work: Cell::new(0),
             effort: Effort::default(),
+            runaways: Runaways::default(),
         }
     }
 
@@ -270,6 +273,7 @@ impl Machine {
             let mut reader = EntryReader::new(payload)?;
             self.meta.time = self.meta.time.max(reader.time());
             self.budget = Budget::of_level(reader.level());
+            self.runaways.begin();
             self.watches.begin(self.meta.time, reader.level());
             self.sweep(rows)?;
             self.tidy(rows, PER_ENTRY)?;
@@ -385,6 +389,7 @@ impl Machine {
     /// whether a key is there is judged by replicated time alone.
     #[must_use]
     pub fn read(&self, rows: &impl Rows, command: &Command, now: UnixMillis) -> Reply {
+        self.runaways.begin();
         reply_of(self.answer(rows, command, now.max(self.meta.time)))
     }
 
@@ -392,6 +397,17 @@ impl Machine {
     /// together would be too large, some of them are errors.
     #[must_use]
     pub fn read_all<'a>(
+        &self,
+        rows: &impl Rows,
+        commands: impl IntoIterator<Item = &'a Command, IntoIter: ExactSizeIterator + Clone>,
+        now: UnixMillis,
+    ) -> Vec<Reply> {
+        self.runaways.begin();
+        self.read_each(rows, commands, now)
+    }
+
+    /// The same for reads that are part of an entry, or of a unit.
+    pub(super) fn read_each<'a>(
         &self,
         rows: &impl Rows,
         commands: impl IntoIterator<Item = &'a Command, IntoIter: ExactSizeIterator + Clone>,

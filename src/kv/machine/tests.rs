@@ -15,6 +15,7 @@ mod move_drive;
 mod moves;
 mod notices;
 mod replay;
+mod runaways;
 mod scan;
 mod scouting;
 mod scripts;

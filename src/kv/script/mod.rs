@@ -45,6 +45,8 @@ pub(in crate::kv) trait Keeper {
     fn work(&mut self) -> u64;
     /// The same in units of [`crate::effort`].
     fn effort(&mut self) -> u64;
+    /// Hears that the script went beyond its limits, and was ended.
+    fn ran_away(&self);
     /// The time, which stands still meanwhile.
     fn time(&self) -> UnixMillis;
     /// Bytes that the script's reply may have.
@@ -75,22 +77,27 @@ pub(in crate::kv) fn run(
         limits,
     };
     let speaks_resp3 = redis.speaks_resp3.clone();
+    let mut ran_away = false;
     let answer = prepared.script.run(&mut redis, &run, |result| match result {
         Ok(value) => {
             let (is_resp3, tells_excess) = (speaks_resp3.get(), limits.counts_toil);
             Shown { is_resp3, has_big_numbers, tells_excess, room }.of(value)
         }
         Err(trouble) => {
+            ran_away = matches!(trouble, Trouble::Excess(_));
             let function = prepared.function.as_ref().map(|name| name.escape_ascii().to_string());
             Err(ended(&function.unwrap_or_else(|| eval.name.to_string()), run.name, trouble))
         }
     });
-    if let Some(row) = redis.damage {
+    let Redis { damage, news, .. } = redis;
+    if let Some(row) = damage {
         return Err(Fault::Damaged(row));
     }
+    if ran_away {
+        keeper.ran_away();
+    }
     let reply = answer.unwrap_or_else(Reply::from);
-    let has_news = !redis.news.is_empty();
-    Ok(if has_news { Reply::Published(redis.news, Box::new(reply)) } else { reply })
+    Ok(if news.is_empty() { reply } else { Reply::Published(news, Box::new(reply)) })
 }
 
 /// These limits as the entries of a feature level have them.
