@@ -281,6 +281,18 @@ impl Reply {
         }
     }
 
+    /// The same in a form that nobody takes for [`ReplyError::not_done`] or
+    /// [`ReplyError::outcome_unknown`]. A script may answer with any error after it has written, and
+    /// routers send again what was not done. Routers of all builds unwrap [`Reply::Published`].
+    pub(in crate::kv) fn into_no_verdict(self) -> Self {
+        match &self {
+            Self::Error(error) if matches!(error.code.as_str(), "TRYAGAIN" | "UNKNOWN") => {
+                Self::Published(Vec::new(), Box::new(self))
+            }
+            _ => self,
+        }
+    }
+
     /// Takes out what scripts published, in order.
     #[must_use]
     pub fn without_news(self, news: &mut Vec<News>) -> Self {

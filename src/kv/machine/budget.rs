@@ -17,6 +17,8 @@ pub(super) const ROW_BYTES_MAX: usize = 128 * 1024 * 1024;
 pub(super) const REPLY_BYTES_MAX: usize = 65 * 1024 * 1024;
 /// Reads within entries of earlier feature levels go by this one.
 const READ_LEVEL_MIN: u32 = 7;
+/// From this one on a script that has begun is not answered as if it had not.
+const BEGUN_LEVEL: u32 = 12;
 
 const _: () = {
     assert!(limits::VALUE_BYTES_MAX < REPLY_BYTES_MAX);
@@ -81,6 +83,19 @@ impl Budget {
             return Err(ReplyError::reply_too_large());
         }
         Ok(())
+    }
+
+    /// The same for a command of a script, whose error it becomes. Clients of a Redis Cluster send
+    /// again what is answered with TRYAGAIN, and the script may have written.
+    pub(super) fn admit_in_script(&self, command: &Command) -> Result<(), ReplyError> {
+        self.admit(command).map_err(|error| {
+            if self.level < BEGUN_LEVEL || !command.is_write() {
+                return error;
+            }
+            ReplyError::err(
+                "the script and the commands sent with it write too much. What it had written stays",
+            )
+        })
     }
 
     /// Refuses a command that would answer this value, before it has changed anything.

@@ -29,7 +29,7 @@ impl<R: Rows> Keeper for Writing<'_, R> {
         }
         // What the script reads is no part of the entry's reply.
         let before = self.machine.budget;
-        let admitted = before.admit(command).map_err(Fault::from);
+        let admitted = before.admit_in_script(command).map_err(Fault::from);
         let answer = admitted.and_then(|()| self.machine.run(self.rows, command));
         self.machine.budget = before.with_rows_of(self.machine.budget);
         answer

@@ -327,7 +327,7 @@ impl Machine {
                 Verdict::Apply => {}
                 Verdict::Again(reply) => {
                     self.budget.replied(&reply);
-                    return Ok(reply);
+                    return Ok(if command.has_script() { reply.into_no_verdict() } else { reply });
                 }
                 Verdict::Refuse(error) => {
                     // Elsewhere it may be taken.
@@ -338,7 +338,9 @@ impl Machine {
             }
         }
         let admitted = self.budget.admit(command).map_err(Fault::from);
-        let reply = match admitted.and_then(|()| self.run(rows, command)) {
+        let answer = admitted.and_then(|()| self.run(rows, command));
+        let was_begun = answer.is_ok();
+        let reply = match answer {
             Ok(reply) => reply,
             Err(Fault::Refused(error)) => error.into(),
             // Not recorded: the same request is going to be sent elsewhere, and may come back here with
@@ -360,7 +362,8 @@ impl Machine {
                 self.mark_session(rows, bucket, request.client);
             }
         }
-        Ok(reply)
+        // Behind the record, which has to be the same in every build.
+        Ok(if was_begun { reply.into_no_verdict() } else { reply })
     }
 
     /// From now on answers name points in time as clocks do that replicated time is so far ahead

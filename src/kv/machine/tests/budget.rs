@@ -1,6 +1,8 @@
 //! Small commands that ask for a great deal, many in one entry.
 
-use super::{GENERATION, GROUP, MemoryRows, Replica, START, b, del, error, genesis, get, set};
+use super::{
+    GENERATION, GROUP, MemoryRows, Replica, START, b, del, error, genesis, get, parsed, set,
+};
 use crate::kv::machine::budget::{REPLY_BYTES_MAX, ROW_BYTES_MAX};
 use crate::kv::{Command, EntryBuilder, Genesis, Machine, Reply};
 use crate::time::UnixMillis;
@@ -40,6 +42,17 @@ fn one_entry_writes_only_so_much_and_removes_what_it_likes() {
     }
     assert_eq!(replies[fit + 5..], [Reply::Nil, Reply::Integer(1)]);
     assert_eq!(replica.run(set("small", "1")), Reply::Ok, "the next entry begins anew");
+}
+
+#[test]
+fn a_script_that_writes_too_much_is_not_called_not_done() {
+    let text = "while true do redis.call('copy', 'large', 'to', 'replace') end";
+    let script = parsed(&["EVAL", text, "0"]);
+    let refusal = error(&replica().run_at(12, &script));
+    assert!(refusal.starts_with("ERR") && refusal.contains("written stays"), "{refusal}");
+    // Earlier entries keep their words, but no router takes them for the group's.
+    let Reply::Published(_, reply) = replica().run_at(11, &script) else { panic!("not wrapped") };
+    assert!(error(&reply).starts_with("TRYAGAIN the commands sent together"), "{reply:?}");
 }
 
 #[test]

@@ -2,7 +2,8 @@
 //! real Redis says (`tests/e2e/redis_scripts.txt`).
 
 use super::{Replica, b, bulk, del, error, get, set, words};
-use crate::kv::{Command, Digest, Eval, Reply, ScriptCommand};
+use crate::kv::{Command, Digest, Eval, Reply, ReplyError, ScriptCommand, SessionRef};
+use crate::time::UnixMillis;
 
 fn eval(text: &str, keys: &[&str], arguments: &[&str]) -> Command {
     let words = |words: &[&str]| words.iter().map(|word| b(word)).collect();
@@ -34,6 +35,19 @@ fn a_script_sees_what_it_wrote_and_keeps_it_when_it_fails() {
     assert!(trouble.starts_with("ERR value is not an integer"), "{trouble}");
     assert_eq!(replica.read(&get("text")), bulk("kept"));
     replica.check_parts();
+}
+
+#[test]
+fn its_error_is_not_taken_for_a_refusal_also_when_it_is_told_again() {
+    let mut replica = Replica::new();
+    let text = "redis.call('incr', KEYS[1]) return redis.error_reply('TRYAGAIN later')";
+    let expires = UnixMillis(replica.time + 1_000);
+    let session = SessionRef { client: 1, sequence: 1, lowest_unanswered: 1, expires };
+    let own = Reply::Published(Vec::new(), Box::new(ReplyError::new("TRYAGAIN", "later").into()));
+    for _ in 0..2 {
+        assert_eq!(replica.run_under(eval(text, &["count"], &[]), Some(session)), own);
+    }
+    assert_eq!(replica.read(&get("count")), bulk("1"));
 }
 
 #[test]
