@@ -147,6 +147,12 @@ impl Meter {
         self.steps.get()
     }
 
+    /// Units of effort so far.
+    #[must_use]
+    pub fn effort_spent(&self) -> u64 {
+        self.effort.spent()
+    }
+
     pub(super) fn release(&self, bytes: usize) {
         self.bytes.set(self.bytes.get().saturating_sub(bytes));
     }

@@ -177,10 +177,9 @@ impl<'a> Redis<'a> {
     }
 
     /// Whether the user may send this command.
-    fn is_allowed(&self, arguments: &[Value]) -> bool {
+    fn is_allowed(&self, words: &[Bytes]) -> bool {
         let Some(rights) = self.rights else { return true };
-        let words: Vec<_> = arguments.iter().filter_map(word).collect();
-        parse::resolve(&words).is_ok_and(|found| rights.check(found, &words).is_ok())
+        parse::resolve(words).is_ok_and(|found| rights.check(found, words).is_ok())
     }
 
     fn one(&mut self, mut command: Command) -> Result<Reply, ReplyError> {
@@ -212,7 +211,7 @@ impl<'a> Redis<'a> {
         if arguments.is_empty() {
             return refuse("Please specify at least one argument for this redis lib call");
         }
-        let words = arguments.iter().map(word).collect::<Option<Vec<_>>>();
+        let words = arguments.iter().map(|it| word(maker.meter, it)).collect::<Option<Vec<_>>>();
         let Some(words) = words else {
             maker.meter.toil(Cost::Elements(arguments.len()));
             return refuse("Lua redis lib command arguments must be strings or integers");
@@ -249,7 +248,7 @@ fn not_allowed() -> ReplyError {
 }
 
 /// A word of a command, as a script gives it.
-fn word(value: &Value) -> Option<Bytes> {
+fn word(meter: &Meter, value: &Value) -> Option<Bytes> {
     /// Beyond, not all whole numbers are told apart.
     const WHOLE_MAX: f64 = 9.2e18;
     match value {
@@ -258,7 +257,11 @@ fn word(value: &Value) -> Option<Bytes> {
         Value::Number(number) if number.fract() == 0.0 && number.abs() < WHOLE_MAX => {
             Some((*number as i64).to_string().into())
         }
-        Value::Number(number) => Some(number::score(*number).into()),
+        Value::Number(number) => {
+            let text = number::score(*number);
+            meter.toil(Cost::Digits(text.len()));
+            Some(text.into())
+        }
         _ => None,
     }
 }
@@ -321,7 +324,7 @@ impl Host for Redis<'_> {
                 maker.error(&ReplyError::err("wrong number or type of arguments"))?
             }
             ("sha1hex", [value]) => {
-                let text = word(value).unwrap_or_default();
+                let text = word(meter, value).unwrap_or_default();
                 meter.walk(text.len() * 16)?;
                 maker.text(Digest::of(&text).to_string())?
             }
@@ -352,12 +355,14 @@ impl Host for Redis<'_> {
             }
             ("replicate_commands", _) => Value::Bool(true),
             ("acl_check_cmd", [name, ..]) => {
+                let words = Vec::from_iter(arguments.iter().filter_map(|it| word(meter, it)));
                 meter.toil(Cost::Elements(arguments.len()));
-                meter.toil(Cost::Scan(arguments.iter().filter_map(word).map(|it| it.len()).sum()));
-                if word(name).and_then(|name| lookup(&name)).is_none_or(|spec| !self.knows(spec)) {
+                meter.toil(Cost::Scan(words.iter().map(Bytes::len).sum()));
+                let spec = word(meter, name).and_then(|name| lookup(&name));
+                if spec.is_none_or(|spec| !self.knows(spec)) {
                     return refuse("Invalid command passed to redis.acl_check_cmd()");
                 }
-                Value::Bool(self.is_allowed(&arguments))
+                Value::Bool(self.is_allowed(&words))
             }
             ("acl_check_cmd", _) => {
                 return refuse(

@@ -68,15 +68,15 @@ pub(in crate::kv) fn check(text: &[u8]) -> Result<(), ReplyError> {
     }
 }
 
-/// Runs a library to learn its functions, and the steps that this takes.
+/// Runs a library to learn its functions, and the steps that this takes or its effort is worth.
 pub(in crate::kv) fn load(
     text: &Bytes,
     script: &Script,
     level: u32,
 ) -> Result<(Library, u64), ReplyError> {
     let mut loading = Loading { grammar: grammar_of(level), ..Loading::default() };
-    let run =
-        Run { name: FUNCTION_SOURCE, lists: &[], seed: 0, limits: at_level(LOAD_LIMITS, level) };
+    let limits = at_level(LOAD_LIMITS, level);
+    let run = Run { name: FUNCTION_SOURCE, lists: &[], seed: 0, limits };
     let trouble = script.run(&mut loading, &run, |result| match result.err()? {
         Trouble::Excess(excess) => Some(format!("ERR FUNCTION LOAD timeout: {excess}")),
         trouble => Some(told(trouble).0),
@@ -89,7 +89,10 @@ pub(in crate::kv) fn load(
         return Err(ReplyError::err("No functions registered"));
     }
     let functions = registry.functions.into_iter().map(|(name, (function, _))| (name, function));
-    let steps = meter.map_or(0, |meter| meter.steps_taken());
+    let steps = meter.map_or(0, |meter| {
+        let effort = if limits.counts_toil { meter.effort_spent() } else { 0 };
+        meter.steps_taken().max(effort / (LIMITS.effort / LIMITS.steps))
+    });
     Ok((Library { text: text.clone(), functions: functions.collect() }, steps))
 }
 

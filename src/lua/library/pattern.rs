@@ -218,14 +218,14 @@ impl<'a> Matcher<'a> {
                 loop {
                     match self.pattern.get(end) {
                         None => {
-                            self.meter.toil(Cost::Search(end - at));
+                            self.meter.toil(Cost::Pairs(end - at));
                             return Err("malformed pattern (missing ']')".into());
                         }
                         Some(b'%') => end += 2,
                         Some(_) => end += 1,
                     }
                     if self.pattern.get(end) == Some(&b']') {
-                        self.meter.toil(Cost::Search(end - at));
+                        self.meter.toil(Cost::Pairs(end - at));
                         return Ok(end + 1);
                     }
                 }
@@ -241,7 +241,7 @@ impl<'a> Matcher<'a> {
 
     fn fits(&self, byte: u8, at: usize, end: usize) -> Result<bool, Excess> {
         let is_in = |set: &[u8]| {
-            self.meter.toil(Cost::Search(set.len()));
+            self.meter.toil(Cost::Pairs(set.len()));
             // One step may try a set for every byte of the text: it must end on the way.
             self.meter.step(0).map(|()| is_in(byte, set))
         };
@@ -329,6 +329,7 @@ pub(super) fn searched(machine: &mut dyn Machine, arguments: Arguments) -> Answe
     let (text, pattern) = (arguments.text(0)?, arguments.text(1)?);
     let Some(from) = start(&arguments, text.len())? else { return Ok(vec![Value::Nil]) };
     machine.meter().walk(pattern.len())?;
+    machine.meter().toil(Cost::Pairs(pattern.len()));
     let is_plain =
         arguments.get(3).is_true() || !pattern.iter().any(|byte| b"^$*+?.([%-".contains(byte));
     if is_plain {

@@ -38,19 +38,31 @@ fn a_function_registers_none() {
     assert_eq!(refusals.map(|it| error(&it).contains("a nil value")), [false, true]);
 }
 
-#[test]
-fn the_libraries_of_a_dump_share_their_steps() {
-    let (mut replica, mut writer) = (Replica::new(), rdb::Writer::default());
+/// Restores thirty libraries, each of which does this with a text `s` of 1 MiB while it loads.
+fn restore(work: &str) -> Command {
+    let mut writer = rdb::Writer::default();
     for at in 0..30 {
         writer.library(&b(&format!(
             "#!lua name=l{at}\nredis.register_function('f{at}', type) \
-             local s = 'x' for i = 1, 20 do s = s .. s end for i = 1, 25 do local t = s .. s end"
+             local s = 'x' for i = 1, 20 do s = s .. s end {work}"
         )));
     }
     let dump = rdb::sealed(writer.bytes, rdb::VERSION_OF_FUNCTIONS).into();
-    let restore = Command::from(FunctionCommand::Restore(dump, Policy::Append));
+    FunctionCommand::Restore(dump, Policy::Append).into()
+}
+
+#[test]
+fn the_libraries_of_a_dump_share_their_steps() {
+    let (mut replica, restore) = (Replica::new(), restore("for i = 1, 25 do local t = s .. s end"));
     assert!(error(&replica.run_at(8, &restore)).contains("too long together"));
     assert_eq!(replica.run_at(7, &restore), Reply::Ok);
+}
+
+#[test]
+fn the_libraries_of_a_dump_share_their_effort() {
+    let (mut replica, restore) = (Replica::new(), restore("for i = 1, 400 do rawequal(s, s) end"));
+    assert!(error(&replica.run_at(12, &restore)).contains("too long together"));
+    assert_eq!(replica.run_at(11, &restore), Reply::Ok);
 }
 
 #[test]
