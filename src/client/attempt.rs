@@ -65,11 +65,6 @@ fn of_outcome(outcome: Outcome) -> Verdict {
     match outcome {
         Outcome::Done(mut replies) if replies.len() == 1 => match replies.pop() {
             Some(Reply::Error(error)) => of_error(error),
-            // A script's own error, whatever its first word.
-            Some(Reply::Published(news, reply)) if news.is_empty() => match *reply {
-                Reply::Error(error) => Verdict::Never(ClientError::Rejected(error)),
-                reply => Verdict::Done(reply),
-            },
             Some(reply) => Verdict::Done(reply),
             None => unreachable!("one was counted"),
         },
@@ -130,16 +125,6 @@ mod tests {
         let error = ReplyError::value_too_large(5);
         let rejected = executed(Outcome::Done(vec![Reply::Error(error.clone())]));
         assert_eq!(rejected, Verdict::Never(ClientError::Rejected(error)));
-    }
-
-    #[test]
-    fn the_error_of_a_script_is_an_answer_whatever_it_says() {
-        let error = ReplyError::not_done("later");
-        let own = Reply::Published(Vec::new(), Box::new(error.clone().into()));
-        assert_eq!(
-            executed(Outcome::Done(vec![own])),
-            Verdict::Never(ClientError::Rejected(error))
-        );
     }
 
     #[test]

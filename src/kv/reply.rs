@@ -149,6 +149,12 @@ impl ReplyError {
         )
     }
 
+    /// Whether it has the first word of one of these two, by which routers and clients act.
+    #[must_use]
+    pub fn is_verdict(&self) -> bool {
+        matches!(self.code.as_str(), "TRYAGAIN" | "UNKNOWN")
+    }
+
     /// The key holds a value of another type.
     #[must_use]
     pub fn wrong_type() -> Self {
@@ -217,7 +223,9 @@ impl ReplyError {
     /// The error as Redis would tell its clients.
     #[must_use]
     pub fn in_redis_words(self) -> Self {
-        if self.text.starts_with(VALUE_TOO_LARGE) {
+        // A script's own error may begin alike.
+        let limit = self.text.strip_prefix(VALUE_TOO_LARGE).and_then(|it| it.split_once(" bytes"));
+        if self.code == "ERR" && limit.is_some_and(|(limit, _)| limit.parse::<u64>().is_ok()) {
             return Self::err("string exceeds maximum allowed size (proto-max-bulk-len)");
         }
         self
@@ -281,14 +289,12 @@ impl Reply {
         }
     }
 
-    /// The same in a form that nobody takes for [`ReplyError::not_done`] or
-    /// [`ReplyError::outcome_unknown`]. A script may answer with any error after it has written, and
-    /// routers send again what was not done. Routers of all builds unwrap [`Reply::Published`].
+    /// The same in a form that nobody takes for a [verdict](ReplyError::is_verdict). A script may
+    /// answer with any error after it has written, and routers send again what was not done. Routers
+    /// of all builds unwrap [`Reply::Published`].
     pub(in crate::kv) fn into_no_verdict(self) -> Self {
         match &self {
-            Self::Error(error) if matches!(error.code.as_str(), "TRYAGAIN" | "UNKNOWN") => {
-                Self::Published(Vec::new(), Box::new(self))
-            }
+            Self::Error(error) if error.is_verdict() => Self::Published(Vec::new(), Box::new(self)),
             _ => self,
         }
     }

@@ -64,8 +64,7 @@ const BY_TIME: &str = " by the group's time, ";
 pub fn refused_by_time(error: &ReplyError) -> Option<UnixMillis> {
     let (_, time) = error.text.split_once(BY_TIME)?;
     let digits = time.split(|letter: char| !letter.is_ascii_digit()).next()?;
-    let told = matches!(error.code.as_str(), "UNKNOWN" | "TRYAGAIN");
-    digits.parse().ok().filter(|_| told).map(UnixMillis)
+    digits.parse().ok().filter(|_| error.is_verdict()).map(UnixMillis)
 }
 
 /// How much the table may hold.

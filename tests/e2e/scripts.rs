@@ -1,6 +1,12 @@
 //! What scripts that go wrong do to a cluster. What each command answers stands in
 //! `redis_scripts.txt`.
 
+use bytes::Bytes;
+use eraft::client::{Client, ClientError, ClientOptions};
+use eraft::kv::ReplyError;
+use eraft::kv::parse::{Parsed, parse, resolve};
+use eraft::net::tls::{Identity, Role};
+
 use crate::cluster::Cluster;
 use crate::gate;
 use crate::resp::request;
@@ -8,21 +14,34 @@ use crate::resp::request;
 #[test]
 fn a_script_runs_once_whatever_its_error_says() {
     let cluster = Cluster::start_with(gate::half(), &[]);
+    let text = "redis.call('incr', KEYS[1]) return redis.error_reply(ARGV[1])";
     let errors = [
         "TRYAGAIN later",
         "TRYAGAIN too many client sessions (not done)",
         "UNKNOWN the request is too old by the group's time, 7ms",
+        "LIMIT value is larger than 100",
     ];
     // Two of the three forward it.
     for node in 1..=3 {
         let (mut client, key) = (cluster.client(node), format!("runs:{node}"));
         for (runs, error) in (1..).zip(errors) {
-            let text = "redis.call('incr', KEYS[1]) return redis.error_reply(ARGV[1])";
             let reply = client.command(&["EVAL", text, "1", &key, error]);
             assert_eq!(reply.to_string(), format!("-{error}"));
             assert_eq!(client.command(&["GET", &key]).text(), u32::to_string(&runs));
         }
     }
+    let words = ["EVAL", text, "1", "native", errors[0]].map(|word| Bytes::from(word.to_owned()));
+    let Ok(Parsed::Data(script)) = resolve(&words).and_then(|found| parse(found, &words)) else {
+        panic!("it is a command")
+    };
+    let identity = Identity::load(&cluster.folder.join("certs"), Role::Client).expect("a client's");
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    let result = runtime.expect("a runtime").block_on(async {
+        let client = Client::connect([cluster.plain(1)], &identity, ClientOptions::default()).await;
+        client.expect("it connects").execute(script).await
+    });
+    assert_eq!(result, Err(ClientError::Rejected(ReplyError::err(errors[0]))));
+    assert_eq!(cluster.client(1).line("GET native").text(), "1");
 }
 
 #[test]

@@ -7,7 +7,7 @@
 
 use crate::actors::rounds::Round;
 use crate::actors::router::{Mode, Router, Target};
-use crate::kv::{Reply, refused_by_time};
+use crate::kv::{News, Reply, ReplyError, refused_by_time};
 use crate::limits;
 use crate::net::message::{AdminResponse, Ask, Outcome, Work};
 use crate::time::UnixMillis;
@@ -54,13 +54,25 @@ async fn submit(router: &Router, units: Vec<(Target, Work)>) -> Vec<Outcome> {
     let mut news = Vec::new();
     let mut shown = |outcome| match outcome {
         Outcome::Done(replies) => {
-            Outcome::Done(replies.into_iter().map(|reply| reply.without_news(&mut news)).collect())
+            Outcome::Done(replies.into_iter().map(|reply| for_client(reply, &mut news)).collect())
         }
         other => other,
     };
     let outcomes = settled.into_iter().map(|one| shown(one.outcome)).collect();
     Round::send(&router.shared(), news);
     outcomes
+}
+
+/// Takes out what a script has published. Clients of all releases take an error for the group's
+/// verdict by its first word, so that of a script gets another one.
+fn for_client(reply: Reply, news: &mut Vec<News>) -> Reply {
+    let is_of_script = matches!(reply, Reply::Published(..));
+    match reply.without_news(news) {
+        Reply::Error(error) if is_of_script && error.is_verdict() => {
+            ReplyError::err(error.to_string()).into()
+        }
+        reply => reply,
+    }
 }
 
 /// The work as the group should have been given it, if it was refused because of the group's time
@@ -83,7 +95,7 @@ fn in_group_time(outcome: &Outcome, mut work: Work, clock: UnixMillis) -> Option
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kv::{Command, ReplyError, SessionRef};
+    use crate::kv::{Command, SessionRef};
     use bytes::Bytes;
 
     #[test]
