@@ -186,6 +186,22 @@ impl Sessions {
         );
     }
 
+    /// The same for a read. Writes are refused when the table is full, so reads get a quarter of it;
+    /// beyond, a retry is told that the reply is gone.
+    pub(super) fn record_read(
+        &mut self,
+        request: SessionRef,
+        bucket: Option<Bucket>,
+        reply: &Reply,
+        bounds: &SessionLimits,
+    ) {
+        if self.bytes + reply.bytes() as u64 <= bounds.bytes / 4 {
+            return self.record(request, bucket, reply);
+        }
+        let why = "the reply to this read was lost, and writes behind it are done";
+        self.record(request, bucket, &ReplyError::new("UNKNOWN", why).into());
+    }
+
     /// Takes in what is known of a client: replies of which none is below `low`.
     fn keep(
         &mut self,

@@ -11,7 +11,7 @@
 use crate::chance::mixed;
 use crate::ids::GroupId;
 use crate::kv::{Reply, SessionRef, refused_by_time};
-use crate::net::message::Work;
+use crate::net::message::{Ask, Work};
 use crate::time::{MonoMillis, UnixMillis};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,8 +41,8 @@ impl Sessions {
         Self { base, groups: BTreeMap::new() }
     }
 
-    /// Numbers the writes of a unit that is about to be forwarded to this group. Those that carry a
-    /// session already (a native client's own) keep it.
+    /// Numbers what must not be carried out twice of a unit that is about to be forwarded to this
+    /// group. What carries a session already (a native client's own) keeps it.
     pub(super) fn number(&mut self, group: GroupId, work: &mut Work, now: UnixMillis) {
         let Work::Keys(asks) = work else { return };
         let client = client_of(self.base, group);
@@ -52,7 +52,11 @@ impl Sessions {
             unanswered: BTreeSet::new(),
             told: None,
         });
-        for ask in asks.iter_mut().filter(|ask| ask.command.is_write() && ask.session.is_none()) {
+        let overtaken = overtaken(asks);
+        for (place, ask) in asks.iter_mut().enumerate() {
+            if ask.session.is_some() || !(ask.command.is_write() || overtaken.contains(&place)) {
+                continue;
+            }
             let sequence = session.next;
             session.next += 1;
             session.unanswered.insert(sequence);
@@ -120,6 +124,21 @@ impl Sessions {
     }
 }
 
+/// The places of reads with a write to one of their buckets behind them. Carried out again when the
+/// unit is sent again, they would see it.
+fn overtaken(asks: &[Ask]) -> BTreeSet<usize> {
+    let first_read = asks.iter().position(|ask| !ask.command.is_write()).unwrap_or(asks.len());
+    let (mut written, mut reads) = (BTreeSet::new(), BTreeSet::new());
+    for (place, Ask { command, .. }) in asks.iter().enumerate().skip(first_read).rev() {
+        if command.is_write() {
+            written.extend(command.buckets());
+        } else if !written.is_empty() && command.buckets().iter().any(|it| written.contains(it)) {
+            reads.insert(place);
+        }
+    }
+    reads
+}
+
 /// The client id for one group.
 fn client_of(base: u64, group: GroupId) -> u64 {
     // No two numbers are mixed to the same one: groups of one router never share an id.
@@ -130,7 +149,6 @@ fn client_of(base: u64, group: GroupId) -> u64 {
 mod tests {
     use super::*;
     use crate::kv::{Command, ReplyError};
-    use crate::net::message::Ask;
     use bytes::Bytes;
 
     fn write() -> Work {
@@ -147,6 +165,18 @@ mod tests {
         let mut work = write();
         sessions.number(GroupId(group), &mut work, UnixMillis(5));
         work
+    }
+
+    #[test]
+    fn a_read_is_numbered_if_a_write_to_its_bucket_follows() {
+        let get = |key: &'static str| Command::Get { key: key.into() };
+        let write = |key: &'static str| Command::GetDel { key: key.into() };
+        let commands = [write("a"), get("a"), get("{b}1"), get("c"), write("{b}2"), get("{b}2")];
+        let mut work = Work::Keys(commands.map(|command| Ask { command, session: None }).into());
+        Sessions::new(7).number(GroupId(1), &mut work, UnixMillis(5));
+        let Work::Keys(asks) = work else { panic!() };
+        let numbers = Vec::from_iter(asks.iter().map(|ask| ask.session.map(|it| it.sequence)));
+        assert_eq!(numbers, [Some(1), None, Some(2), None, Some(3), None]);
     }
 
     #[test]

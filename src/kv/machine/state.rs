@@ -141,6 +141,8 @@ pub struct Machine {
 }
 
 const SESSION: &[u8] = b"session";
+/// From this feature level on the reply to a read under a session is kept, too.
+const KEPT_READS_LEVEL: u32 = 12;
 
 impl Machine {
     /// The state of a newborn group, at index 0. Its meta rows are written at once.
@@ -311,14 +313,15 @@ impl Machine {
         })
     }
 
-    /// Carries a command out, unless it is the retry of a write that was.
+    /// Carries a command out, unless it is the retry of one that was.
     fn apply_once(
         &mut self,
         rows: &mut impl Rows,
         command: &Command,
         session: Option<SessionRef>,
     ) -> Result<Reply, ApplyError> {
-        let request = session.filter(|_| command.is_write());
+        let keeps_reads = self.budget.level() >= KEPT_READS_LEVEL;
+        let request = session.filter(|_| command.is_write() || keeps_reads);
         let request = request.filter(|_| !active(Control::NoSessions));
         let is_forgotten = active(Control::PopAgain) && matches!(command, Command::Words(_));
         let request = request.filter(|_| !is_forgotten);
@@ -357,7 +360,11 @@ impl Machine {
         // second copy of its request that is still on its way.
         if let Some(request) = request {
             let bucket = command.bucket();
-            self.sessions.record(request, bucket, &reply);
+            if command.is_write() {
+                self.sessions.record(request, bucket, &reply);
+            } else {
+                self.sessions.record_read(request, bucket, &reply, &self.meta.session_limits);
+            }
             if let Some(bucket) = bucket {
                 self.mark_session(rows, bucket, request.client);
             }

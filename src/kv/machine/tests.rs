@@ -14,6 +14,7 @@ mod move_chaos;
 mod move_drive;
 mod moves;
 mod notices;
+mod order;
 mod replay;
 mod runaways;
 mod scan;
