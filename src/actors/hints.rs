@@ -11,6 +11,7 @@ use std::sync::{PoisonError, RwLock};
 #[derive(Debug, Default)]
 pub(crate) struct Hints {
     count: AtomicUsize,
+    changes: AtomicUsize,
     buckets: RwLock<BTreeMap<Bucket, (Epoch, GroupId)>>,
 }
 
@@ -24,12 +25,18 @@ impl Hints {
         buckets.get(&bucket).map(|(_, group)| *group)
     }
 
+    /// Has grown before [`Hints::group_of`] says something new.
+    pub(crate) fn changes(&self) -> usize {
+        self.changes.load(Ordering::Acquire)
+    }
+
     /// A bucket was handed to this group, in this epoch or a later one.
     pub(crate) fn learn(&self, bucket: Bucket, to: GroupId, epoch: Epoch, table: &Table) {
         if is_known(table, bucket, epoch) {
             return;
         }
         let mut buckets = self.buckets.write().unwrap_or_else(PoisonError::into_inner);
+        self.changes.fetch_add(1, Ordering::Release);
         let known = buckets.entry(bucket).or_insert((epoch, to));
         if known.0 < epoch {
             *known = (epoch, to);
@@ -43,6 +50,7 @@ impl Hints {
             return;
         }
         let mut buckets = self.buckets.write().unwrap_or_else(PoisonError::into_inner);
+        self.changes.fetch_add(1, Ordering::Release);
         buckets.retain(|bucket, (epoch, _)| !is_known(table, *bucket, *epoch));
         self.count.store(buckets.len(), Ordering::Release);
     }

@@ -56,6 +56,8 @@ pub(super) struct Turn {
     sealed: bool,
     /// It has reads that may turn out to be too large, and are repeated then.
     is_brief: bool,
+    /// That of the router before the first command was given its unit.
+    outlook: (u64, usize),
 }
 
 /// How large a connection's values are, about: judged by those it got lately, and forgotten slowly.
@@ -94,6 +96,7 @@ impl Turn {
             values_max: size.per_turn(),
             sealed: false,
             is_brief: false,
+            outlook: (0, 0),
         }
     }
 
@@ -137,7 +140,9 @@ impl Turn {
         if self.sealed || !self.has_room_for(values) {
             return Err(command);
         }
-        let target = target_of(router, bucket);
+        let Some(target) = self.routed(router, || target_of(router, bucket)) else {
+            return Err(command);
+        };
         let bytes = bytes_of(&command);
         let unit = match self.last_unit(target) {
             Some(unit) if self.units[unit].bytes + bytes > UNIT_BYTES_TARGET => {
@@ -166,13 +171,14 @@ impl Turn {
         if self.sealed || !fits || !self.has_room_for(values) {
             return Err(split);
         }
+        let targets = || Vec::from_iter(split.parts.iter().map(|it| target_of(router, it.bucket)));
+        let Some(targets) = self.routed(router, targets) else { return Err(split) };
         self.values += values;
         self.strings += split.parts.iter().map(|part| strings_of(&part.command)).sum::<usize>();
         let mut units = Vec::with_capacity(split.parts.len());
-        for part in &mut split.parts {
+        for (part, target) in split.parts.iter_mut().zip(targets) {
             // The part's command is not needed to join the replies.
             let command = std::mem::replace(&mut part.command, Command::DbSize);
-            let target = target_of(router, part.bucket);
             let bytes = bytes_of(&command);
             let unit = match self.last_unit(target) {
                 Some(unit) if self.units[unit].bytes + bytes > UNIT_BYTES_TARGET => {
@@ -189,6 +195,16 @@ impl Turn {
         }
         self.origins.push(Origin::Split { split: Box::new(split), units });
         Ok(())
+    }
+
+    /// What a look at the owners of buckets finds; `None` if they may have changed within this turn.
+    /// A bucket would then be in two units, and the later one might be the faster.
+    fn routed<T>(&mut self, router: &Router, look: impl FnOnce() -> T) -> Option<T> {
+        if self.units.is_empty() {
+            self.outlook = router.outlook();
+            return Some(look());
+        }
+        Some(look()).filter(|_| router.outlook() == self.outlook)
     }
 
     fn has_room_for(&self, values: usize) -> bool {
@@ -387,7 +403,9 @@ pub(super) fn value_bytes(reply: &Reply, each: bool) -> usize {
 mod tests {
     use super::*;
     use crate::actors::shared::Shared;
+    use crate::ids::{Epoch, GroupId};
     use crate::kv::parse::{Parsed, parse, resolve};
+    use crate::shard::{Table, local_plan};
     use bytes::Bytes;
     use std::sync::Arc;
 
@@ -428,6 +446,16 @@ mod tests {
         assert!(turn.units.iter().all(|unit| unit.bytes < limits::UNIT_BYTES_MAX));
         let mut empty = self::turn();
         empty.data(&router, Bucket(1), append(64 * MIB)).unwrap();
+    }
+
+    #[test]
+    fn a_turn_ends_when_a_bucket_is_heard_to_have_moved() {
+        let (router, mut turn) = (router(), turn());
+        turn.data(&router, Bucket(1), append(1)).unwrap();
+        let table = Table::found(&local_plan(1, 2)).unwrap();
+        router.shared().finding.hints.learn(Bucket(1), GroupId(2), Epoch(9), &table);
+        assert!(turn.data(&router, Bucket(1), append(1)).is_err());
+        assert!(turn.split(&router, mset(&[("a", 1), ("b", 1)])).is_err());
     }
 
     #[test]

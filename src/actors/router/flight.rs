@@ -228,6 +228,14 @@ impl Router {
         inner.owner(bucket)
     }
 
+    /// As long as it stays the same, [`Router::group_of`] has said the same of every bucket.
+    #[must_use]
+    pub fn outlook(&self) -> (u64, usize) {
+        let mut inner = self.0.borrow_mut();
+        inner.refresh();
+        (inner.revision, inner.shared.finding.hints.changes())
+    }
+
     /// Whether this node leads the group that owns a bucket, as far as it knows.
     #[must_use]
     pub fn leads(&self, bucket: Bucket) -> bool {

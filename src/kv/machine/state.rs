@@ -13,6 +13,7 @@ use super::ledger::MoveLedger;
 use super::libraries::Functions;
 use super::meta::Meta;
 use super::notes::Notes;
+use super::queue::Queue;
 use super::runaways::Runaways;
 use super::scripts::Scripts;
 use super::trees::{PER_ENTRY, PER_TICK, Trees};
@@ -138,6 +139,7 @@ pub struct Machine {
     /// What they have taken in time.
     pub(super) effort: Effort,
     pub(super) runaways: Runaways,
+    queue: Queue,
 }
 
 const SESSION: &[u8] = b"session";
@@ -232,6 +234,7 @@ impl Machine {
             work: Cell::new(0),
             effort: Effort::default(),
             runaways: Runaways::default(),
+            queue: Queue::default(),
         }
     }
 
@@ -276,6 +279,7 @@ impl Machine {
             self.meta.time = self.meta.time.max(reader.time());
             self.budget = Budget::of_level(reader.level());
             self.runaways.begin();
+            self.queue = Queue::default();
             self.watches.begin(self.meta.time, reader.level());
             self.sweep(rows)?;
             self.tidy(rows, PER_ENTRY)?;
@@ -304,7 +308,13 @@ impl Machine {
         record: Record,
     ) -> Result<Option<Reply>, ApplyError> {
         Ok(match record {
-            Record::Command(command, session) => Some(self.apply_once(rows, &command, session)?),
+            Record::Command(command, session) => {
+                let reply = self.apply_once(rows, &command, session)?;
+                if let Reply::Redirect(why) = reply {
+                    self.queue.note(&command, why, self.budget.level());
+                }
+                Some(reply)
+            }
             Record::Tick => self.tidy(rows, PER_TICK).map(|()| None)?,
             Record::Move(record) => {
                 self.clear_desk(rows);
@@ -339,6 +349,9 @@ impl Machine {
                     return Ok(elsewhere.map_or_else(|| error.into(), Reply::Redirect));
                 }
             }
+        }
+        if let Err(redirect) = self.queue.admit(command) {
+            return Ok(Reply::Redirect(redirect));
         }
         let admitted = self.budget.admit(command).map_err(Fault::from);
         let answer = admitted.and_then(|()| self.run(rows, command));

@@ -7,7 +7,7 @@ use crate::kv::migration::{
     Handoff, IncomingPhase, Item, MoveId, MoveRecord, MoveRefusal, MoveReply, Page, Progress,
     Ranges,
 };
-use crate::kv::{Command, Redirect, Reply, ScanPage, SessionRef};
+use crate::kv::{Command, EntryBuilder, Redirect, Reply, ScanPage, SessionRef};
 use crate::limits::BUCKETS;
 use crate::shard::{TableStamp, bucket_of};
 use crate::time::UnixMillis;
@@ -110,6 +110,27 @@ fn moved(key: &str, to: GroupId, epoch: u32) -> Reply {
 
 fn not_yet(key: &str) -> Reply {
     Reply::Redirect(Redirect::NotYet { bucket: bucket_of(key.as_bytes()) })
+}
+
+#[test]
+fn nothing_overtakes_a_transaction_that_waits_for_one_of_its_buckets() {
+    let mut pair = Pair::new();
+    let id = pair.begin(&Ranges::of(["c", "d", "a"].map(|key| bucket_of(key.as_bytes()))).unwrap());
+    pair.finish(id);
+    pair.begin(&bucket_ranges("b"));
+    let both = |keys: [&str; 2]| Command::Together {
+        watched: Vec::new(),
+        commands: keys.map(|key| set(key, "1")).into(),
+    };
+    let unit = [both(["a", "b"]), both(["c", "a"]), set("c", "2"), set("d", "2")];
+    let mut apply = |level| {
+        let mut entry = EntryBuilder::new(UnixMillis(START)).of_level(level);
+        unit.iter().for_each(|command| entry.push(command, None));
+        pair.b.apply(&entry.finish())
+    };
+    assert_eq!(apply(12), [not_yet("b"), not_yet("a"), not_yet("c"), Reply::Ok]);
+    assert_eq!(apply(11)[2], Reply::Ok);
+    assert_eq!(pair.b.run(set("a", "3")), Reply::Ok, "the next entry begins anew");
 }
 
 #[test]
