@@ -148,13 +148,9 @@ impl Machine {
             Command::Call { function, .. } => self.functions.find(function, false)?,
             _ => self.scripts.take(eval, self.budget.level())?,
         };
-        // What only a leader knows is none of its business.
-        let ahead = std::mem::take(&mut self.ahead);
         self.work.set(0);
         self.effort.take();
-        let answer = script::run(&prepared, eval, rights, &mut Writing { machine: self, rows });
-        self.ahead = ahead;
-        answer
+        script::run(&prepared, eval, rights, &mut Writing { machine: self, rows })
     }
 
     /// The same for one that only reads.

@@ -354,7 +354,11 @@ impl Machine {
             return Ok(Reply::Redirect(redirect));
         }
         let admitted = self.budget.admit(command).map_err(Fault::from);
+        // What only a leader knows is none of a script's business.
+        let ahead = self.ahead;
+        self.ahead = if command.has_script() { 0 } else { ahead };
         let answer = admitted.and_then(|()| self.run(rows, command));
+        self.ahead = ahead;
         let was_begun = answer.is_ok();
         let reply = match answer {
             Ok(reply) => reply,

@@ -1,5 +1,6 @@
 //! Tests of the whole machine, over rows in memory.
 
+mod alike;
 mod budget;
 mod combined;
 mod counters;

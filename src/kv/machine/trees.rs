@@ -125,8 +125,11 @@ impl Machine {
         self.effort.spend(Cost::Row(value.as_ref().map_or(0, Bytes::len)));
         match value {
             Some(value) => {
-                if tree == LIST && row < self.trees.passed.listed {
-                    self.trees.passed.listed.clone_from(&row);
+                let passed = &mut self.trees.passed.listed;
+                // Of the lists of other buckets it says nothing.
+                let end = || self.layout.part(bucket, state.epoch, LIST + 1, 0);
+                if tree == LIST && row < *passed && *passed < end() {
+                    passed.clone_from(&row);
                 }
                 self.budget.wrote(row.len() + value.len());
                 rows.put(row, value);

@@ -21,6 +21,8 @@ const WATCHED_MAX: usize = 100_000;
 const WATCHED_BYTES_MAX: usize = 32 * 1024 * 1024;
 /// Moments within a millisecond.
 const MOMENT_BITS: u32 = 16;
+/// From this feature level on a flush changes no watch of a forgotten row.
+const LIVING_LEVEL: u32 = 12;
 
 /// See the module's first lines. Moments are counted: each watch and each change is a later one.
 #[derive(Debug, Default)]
@@ -151,7 +153,11 @@ impl Machine {
     pub(super) fn change_watched(&mut self, rows: &impl Rows, database: Option<u8>) {
         let is_in = |row: &[u8]| data_key(row).is_ok_and(|key| Some(split(key).0) == database);
         for row in self.watches.all() {
-            if (database.is_none() || is_in(&row)) && rows.get(&row).is_some() {
+            // Whether a row of a forgotten epoch is still there differs between replicas.
+            let living = data_key(&row).ok().and_then(|key| self.row_of(key).ok());
+            let is_living = living.is_some_and(|(_, _, living)| living == row);
+            let counts = is_living || self.budget.level() < LIVING_LEVEL;
+            if counts && (database.is_none() || is_in(&row)) && rows.get(&row).is_some() {
                 self.watches.changed(&row);
             }
         }

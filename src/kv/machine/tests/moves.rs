@@ -134,6 +134,23 @@ fn nothing_overtakes_a_transaction_that_waits_for_one_of_its_buckets() {
 }
 
 #[test]
+fn trees_that_went_while_their_bucket_was_leaving_are_all_removed() {
+    let mut pair = Pair::new();
+    assert!(bucket_of(b"b") < bucket_of(b"a"));
+    for key in ["{b}1", "{b}2", "{a}1"] {
+        pair.a.run(words(&format!("RPUSH {key} {}", ["element"; 1_000].join(" "))));
+    }
+    let id = pair.begin(&bucket_ranges("b"));
+    for key in ["{b}1", "{a}1", "{b}2"] {
+        pair.a.run(del(key));
+        pair.a.tick(1);
+    }
+    pair.a.step(&MoveRecord::Cancel { id });
+    pair.a.tick(1);
+    pair.a.check_parts();
+}
+
+#[test]
 fn a_bucket_moves_with_its_keys_and_deadlines_while_it_is_written() {
     let mut pair = Pair::new();
     pair.a.run(set("{k}1", "one"));
