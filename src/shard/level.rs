@@ -18,7 +18,7 @@
 //! | 9 | entries of version 7; no `redis.register_function` within a call |
 //! | 10 | entries of version 8; scripts with any number of statements; SDIFF, ZDIFF, ZINTERCARD and SORT read no more than they need |
 //! | 11 | entries of version 9; `Work::Piece` for every read of a collection, `Reply::Begins`, `Shape::Lists`, `Text`; bounds for LPOS, XINFO STREAM and large samples; intersections and ZUNION go through sets side by side; SCAN passes over buckets without keys of its database; a limit for a script's effort, and `Command::IncrByDecimal` within it; a way out in the error of COPY and RENAME |
-//! | 12 | entries of version 10; what one step of a script goes through counts as effort; a script's map or set is not cut short; no script is begun behind two of its entry that were ended; ERR for a script that writes too much; sessions keep replies to reads; nothing overtakes a command that waits for a bucket; a flush looks at no forgotten row |
+//! | 12 | entries of version 10; what one step of a script goes through counts as effort; a script's map or set is not cut short; no script is begun behind two of its entry that were ended; ERR for a script that writes too much; sessions keep replies to reads; nothing overtakes a command that waits for a bucket; a flush looks at no forgotten row; EXEC that needs all keys is refused whole; popped values keep marks; XREADGROUP of one stream twice |
 
 /// The newest level that this program knows.
 pub const LEVEL_NEWEST: u32 = 12;

@@ -132,9 +132,12 @@ async fn flush(caller: &Caller, command: Command) -> Result<Reply, Reply> {
     let mut moved_on = Instant::now();
     let speaks_for_all = caller.mode() == Mode::Cluster;
     let mut flushed = Flushed::new();
+    // Once a round is done, an error of the next does not mean that nothing is.
+    let mut earlier = None;
     loop {
         let replies = ask_each(caller, groups(caller)?, command.clone()).await;
-        if let Some(error) = Split::trouble(&replies, true) {
+        let all = Vec::from_iter(replies.iter().cloned().chain(earlier.replace(Reply::Ok)));
+        if let Some(error) = Split::trouble(&all, true) {
             return Err(error.into());
         }
         if replies.iter().any(|reply| matches!(reply, Reply::Integer(_))) {

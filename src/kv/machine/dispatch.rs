@@ -17,6 +17,8 @@ use bytes::Bytes;
 const FORGOTTEN_MAX: usize = 10_000;
 /// Within a transaction or a script it forgets all at once, if there are no more.
 const FLUSHED_MAX: u64 = 100_000;
+/// From this feature level on a transaction that needs all keys and cannot have them does nothing.
+const WHOLE_LEVEL: u32 = 12;
 
 impl Machine {
     /// Carries out any command.
@@ -150,8 +152,9 @@ impl Machine {
         for bucket in buckets {
             self.buckets.served(bucket)?;
         }
-        // Nobody would tell other groups of it.
-        if commands.iter().any(changes_functions) {
+        // Nobody would tell other groups of a change of functions.
+        let is_whole = |command| self.budget.level() >= WHOLE_LEVEL && is_of_all_keys(command);
+        if commands.iter().any(|command| changes_functions(command) || is_whole(command)) {
             self.check_whole()?;
         }
         if !self.are_unchanged(watched)? {
@@ -272,4 +275,11 @@ impl Machine {
 
 fn changes_functions(command: &Command) -> bool {
     matches!(command, Command::Script(ScriptCommand::Function(asked)) if asked.is_change())
+}
+
+fn is_of_all_keys(command: &Command) -> bool {
+    match command {
+        Command::Limited { command, .. } => is_of_all_keys(command),
+        command => matches!(command, Command::Whole { .. }),
+    }
 }

@@ -10,17 +10,20 @@ use super::texts;
 use crate::database;
 use crate::effort::{Cost, Effort};
 use crate::ids::{Bucket, Epoch};
-use crate::kv::Words;
 use crate::kv::events::Class;
 use crate::kv::flow::{self, Hearer, Outlet, Told};
 use crate::kv::hash::key_hash;
 use crate::kv::keys::{Entry, Ground, Keys, Value};
 use crate::kv::tree::Nodes;
 use crate::kv::types::{Out, kind_of, write};
+use crate::kv::{Reply, Words};
 use crate::rows::Rows;
 use crate::time::UnixMillis;
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
+
+/// From this feature level on a popped value keeps what looks like the mark of a database.
+const WHOLE_VALUES_LEVEL: u32 = 12;
 
 /// See the module's first lines.
 struct Draft<'a, R> {
@@ -183,7 +186,19 @@ impl Machine {
         draft.desk.bytes += draft.ground.grown.get();
         // Clients know their keys without the mark of a database.
         let is_marked = || words.keys().next().is_some_and(|key| database::split(key).0 > 0);
-        Ok(if words.names_keys() && is_marked() { reply.with_shown_keys() } else { reply })
+        if !words.names_keys() || !is_marked() {
+            return Ok(reply);
+        }
+        Ok(match reply {
+            // Of a pop: behind the key come values, which may begin like one.
+            Reply::Array(mut popped) if budget.level() >= WHOLE_VALUES_LEVEL => {
+                if let Some(Reply::Bulk(key)) = popped.first_mut() {
+                    *key = database::shown(key);
+                }
+                Reply::Array(popped)
+            }
+            reply => reply.with_shown_keys(),
+        })
     }
 
     /// Lets a command read the rows that it needs. What it does is thrown away, and counts nowhere.

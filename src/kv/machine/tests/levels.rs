@@ -1,9 +1,11 @@
 //! What a feature level changes, entries of the one before do not.
 
-use super::{Replica, b, bulk, error, parsed, words};
+use super::{Replica, b, bulk, error, get, parsed, set, words};
+use crate::database::stored;
 use crate::kv::functions::{FunctionCommand, Policy};
-use crate::kv::{Command, Reply, ScriptCommand};
+use crate::kv::{ClusterWide, Command, Reply, ScriptCommand, Words};
 use crate::rdb;
+use bytes::Bytes;
 
 #[test]
 fn names_are_found_among_different_scores() {
@@ -200,4 +202,39 @@ fn a_script_adds_fractions_as_clients_do() {
     let text = "redis.call('set', 'k', '1e30') return redis.call('incrbyfloat', 'k', 1)";
     let sums = [10, 11].map(|level| Replica::new().run_at(level, &parsed(&["EVAL", text, "0"])));
     assert_eq!(sums, ["0", "1"].map(|last| bulk(&format!("1{}{last}", "0".repeat(29)))));
+}
+
+#[test]
+fn a_transaction_that_needs_all_keys_does_nothing_where_other_groups_have_some() {
+    let flush = Command::Whole { what: ClusterWide::FlushAll, database: 0, random: 0 };
+    let both = Command::Together { watched: Vec::new(), commands: vec![set("k", "v"), flush] };
+    let mut replica = Replica::with_buckets(0..crate::limits::BUCKETS - 1);
+    assert!(error(&replica.run_at(12, &both)).starts_with("CROSSSLOT"));
+    assert_eq!(replica.read(&get("k")), Reply::Nil);
+    assert!(matches!(replica.run_at(11, &both), Reply::Array(_)));
+}
+
+#[test]
+fn a_popped_value_that_begins_like_a_key_of_a_database_comes_whole() {
+    let (key, value) = (stored(1, &b("list")), stored(1, &b("x")));
+    let command = |words: &[Bytes]| Command::Words(Words::new(words.to_vec()).unwrap());
+    for (level, wanted) in [(12, value.clone()), (11, b("x"))] {
+        let mut replica = Replica::new();
+        replica.run(command(&[b("RPUSH"), key.clone(), value.clone()]));
+        let popped = replica.run_at(level, &command(&[b("BLPOP"), key.clone(), b("0")]));
+        assert_eq!(popped, Reply::Array(vec![bulk("list"), Reply::Bulk(wanted)]));
+    }
+}
+
+#[test]
+fn a_stream_that_is_named_twice_delivers_each_entry_once() {
+    for (level, wanted) in [(12, 2), (11, 3)] {
+        let mut replica = Replica::new();
+        for line in ["XADD s 1 a b", "XADD s 2 a b", "XGROUP CREATE s g 0"] {
+            replica.run(words(line));
+        }
+        let read = words("XREADGROUP GROUP g c COUNT 1 STREAMS s s s > > >");
+        let Reply::Lists(shares) = replica.run_at(level, &read) else { panic!("nothing is read") };
+        assert_eq!((shares.len(), shares[0] == shares[1]), (wanted, level == 11));
+    }
 }

@@ -9,6 +9,10 @@ use crate::kv::answer::{Answer, Fault};
 use crate::kv::keys::{Gathered, Keys};
 use crate::kv::reply::{Reply, ReplyError};
 use bytes::Bytes;
+use std::collections::BTreeMap;
+
+/// From this feature level on a stream that XREADGROUP names again goes on behind what it has given.
+const AGAIN_LEVEL: u32 = 12;
 
 /// What a client asks for.
 struct Request<'a> {
@@ -96,7 +100,8 @@ pub(in crate::kv) fn group_of_reader(words: &[Bytes]) -> Option<Bytes> {
 
 /// The streams of XREAD of which it wants what comes from now on: the places of their names and of their ids.
 pub(in crate::kv) fn awaited(words: &[Bytes]) -> Vec<(usize, usize)> {
-    let Ok(request) = Request::parse(words) else { return Vec::new() };
+    let is_xread = words.first().is_some_and(|name| is(name, "XREAD"));
+    let Some(Ok(request)) = is_xread.then(|| Request::parse(words)) else { return Vec::new() };
     let (count, first) = (request.ids.len(), words.len() - request.ids.len());
     let places = (first..words.len()).filter(|at| words[*at] == "$");
     places.map(|at| (at - count, at)).collect()
@@ -188,11 +193,15 @@ pub(super) fn xreadgroup(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         });
     }
     // All is read before anything changes, so that it fits or nothing is delivered.
-    let (mut shares, mut bytes) = (Vec::new(), 0);
+    let (mut shares, mut given, mut bytes) = (Vec::new(), BTreeMap::new(), 0);
     for (name, from) in request.streams.iter().zip(starts) {
         let (entry, ground) = keys.open(name)?;
         let Some(stream) = Stream::find(entry, ground)? else { continue };
-        let share = share(&stream, from, (group_name, consumer_name), request.most)?;
+        let behind = given.get(name).copied().filter(|_| ground.level() >= AGAIN_LEVEL);
+        let share = share(&stream, from, behind, (group_name, consumer_name), request.most)?;
+        if let (From::News, Some(last)) = (from, share.ids.last()) {
+            given.insert(name, *last);
+        }
         bytes += share.entries.iter().map(Reply::bytes).sum::<usize>();
         if bytes > ground.room() {
             return Err(ReplyError::reply_too_large().into());
@@ -211,9 +220,11 @@ pub(super) fn xreadgroup(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     Ok(found(streams))
 }
 
+/// `given`: up to there the same command has taken news of this stream already.
 fn share(
     stream: &Stream<'_>,
     from: From,
+    given: Option<Id>,
     (group, consumer): (&Bytes, &Bytes),
     most: u64,
 ) -> Result<Share, Fault> {
@@ -222,7 +233,8 @@ fn share(
     let mut found = Gathered::kept(stream.ground);
     match from {
         From::News => {
-            stream.read(Span::behind(group.last, most), &mut found, |id| share.ids.push(id))?;
+            let news = Span::behind(given.unwrap_or(group.last), most);
+            stream.read(news, &mut found, |id| share.ids.push(id))?;
         }
         From::Own(behind) => {
             let Some(consumer) = stream.consumer(group, consumer)? else { return Ok(share) };
