@@ -5,10 +5,12 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
+use crate::gate;
 use crate::nodes::NODES;
+use crate::outside::text;
 use crate::reply::Reply;
 use crate::resp::{Client, request};
-use crate::talk::eventually;
+use crate::talk::{eventually, next, says};
 
 /// Sends a command that is not answered yet.
 fn begin(client: &mut Client, line: &str) {
@@ -140,4 +142,66 @@ fn waiting_outlives_the_leader() {
     }
     let reply = client.read().expect("it is served");
     assert_eq!(reply.items()[1].text(), "job");
+}
+
+#[test]
+fn nothing_is_popped_for_who_went_while_the_command_was_held_up() {
+    let cluster = Cluster::start_plain(gate::half());
+    let leader = cluster.wait_until_settled().group(1).leader.expect("somebody leads");
+    let node = leader % NODES + 1;
+    let mut stays = cluster.client(node);
+    says(&mut stays, "RPUSH jobs job", ":1");
+    let has_left = |stays: &mut Client| {
+        eventually("it has left", || !stays.line("CLIENT LIST").text().contains("name=goes"));
+        says(stays, "LLEN jobs", ":1");
+    };
+
+    // By a pause.
+    let mut goes = cluster.client(node);
+    says(&mut stays, "CLIENT PAUSE 600000 WRITE", "+OK");
+    goes.send(b"CLIENT SETNAME goes\r\nBLPOP jobs 0\r\n").expect("it listens");
+    assert_eq!(next(&mut goes), "+OK");
+    drop(goes);
+    thread::sleep(Duration::from_millis(150));
+    says(&mut stays, "CLIENT UNPAUSE", "+OK");
+    has_left(&mut stays);
+
+    // By an election.
+    let mut goes = cluster.client(node);
+    says(&mut goes, "CLIENT SETNAME goes", "+OK");
+    cluster.kill(leader);
+    begin(&mut goes, "BLPOP jobs 0");
+    drop(goes);
+    eventually("somebody leads", || !stays.line("LLEN jobs").is_error());
+    has_left(&mut stays);
+}
+
+#[test]
+fn a_wait_goes_on_as_it_was_when_the_lead_moves() {
+    let cluster = Cluster::start_plain(gate::half());
+    let leader = cluster.wait_until_settled().group(1).leader.expect("somebody leads");
+    let [mut endless, mut brief, mut writer] = [1, 2, 3].map(|node| cluster.client(node));
+    begin(&mut endless, "BLPOP typed 0");
+    wait_until_blocked(&cluster, 1);
+    says(&mut writer, "SET typed text", "+OK");
+    begin(&mut brief, "BLPOP late 2");
+    thread::sleep(Duration::from_millis(1_500));
+    let moved = cluster.ctl(&["leader", "transfer", "1", &(leader % NODES + 1).to_string()]);
+    assert!(moved.status.success(), "{}", text(&moved));
+    thread::sleep(Duration::from_millis(1_200));
+    for line in ["RPUSH late job", "DEL typed", "RPUSH typed job"] {
+        says(&mut writer, line, ":1");
+    }
+    assert_eq!(next(&mut brief), "nil");
+    assert_eq!(next(&mut endless), r#"["typed", "job"]"#);
+}
+
+#[test]
+fn only_xread_means_something_by_a_dollar() {
+    let cluster = Cluster::start_plain(gate::half());
+    let mut client = cluster.client(1);
+    says(&mut client, "RPUSH $ job", ":1");
+    says(&mut client, "BLPOP streams a b $ 0", r#"["$", "job"]"#);
+    says(&mut client, "XGROUP CREATE s g 0 MKSTREAM", "+OK");
+    says(&mut client, "XREADGROUP GROUP g c BLOCK 100 STREAMS s $", "ID is meaningless");
 }

@@ -142,6 +142,9 @@ impl Waiting {
         now: MonoMillis,
     ) -> Vec<Name> {
         let (mut called, mut known) = (Vec::new(), BTreeSet::new());
+        // Who waits at several may take from any: not before one who has waited there for longer.
+        let mut keys = Vec::from_iter(keys);
+        keys.sort_by_key(|key| self.queues.get(*key).and_then(|queue| queue.order.first()));
         for key in keys {
             let (before, mut empty) = (called.len(), BTreeSet::new());
             // Those of a node that is gone do not come: each time twice as many are told.
@@ -169,15 +172,18 @@ impl Waiting {
                 called.push(*name);
                 known.insert(*name);
             }
-            if called.len() > before {
-                let at = MonoMillis(now.0 + PATIENCE_MILLIS);
-                if let Some(earlier) = self.look_at.insert(key.clone(), at) {
-                    self.looks.remove(&(earlier, key.clone()));
-                }
-                self.looks.insert((at, key.clone()));
-            } else {
+            if called.len() == before {
                 self.misses.remove(key);
             }
+        }
+        // What is left to somebody may lie at any of its keys.
+        let at = MonoMillis(now.0 + PATIENCE_MILLIS);
+        let told = called.iter().filter_map(|name| self.clients.get(name));
+        for key in told.flat_map(|client| client.words.sources()) {
+            if let Some(earlier) = self.look_at.insert(key.clone(), at) {
+                self.looks.remove(&(earlier, key.clone()));
+            }
+            self.looks.insert((at, key.clone()));
         }
         called.iter().for_each(|name| self.remove(*name));
         called
@@ -280,6 +286,24 @@ mod tests {
         assert_eq!(tried, ["blpop", "xread", "bzpopmin"]);
         (1..=2).for_each(|unit| waiting.remove(name(unit)));
         assert!(waiting.queues.values().flat_map(|queue| queue.kinds.values()).eq([&1]));
+    }
+
+    #[test]
+    fn all_keys_of_who_was_told_are_looked_at_again() {
+        let mut waiting = Waiting::default();
+        keep(&mut waiting, 1, "BLPOP b a 0", 1);
+        keep(&mut waiting, 2, "BLPOP b 0", 2);
+        assert_eq!(called(&mut waiting, "a", 1, 0), [1]);
+        assert!(waiting.take_looks(MonoMillis(PATIENCE_MILLIS)).contains(&b"b"[..]));
+    }
+
+    #[test]
+    fn the_key_at_which_somebody_has_waited_for_longest_comes_first() {
+        let mut waiting = Waiting::default();
+        keep(&mut waiting, 1, "BLPOP b 0", 1);
+        keep(&mut waiting, 2, "BLPOP b a 0", 2);
+        let called = waiting.called(&waiting.keys(), &mut |_, _| true, MonoMillis(0));
+        assert_eq!(called, [name(1), name(2)]);
     }
 
     #[test]

@@ -46,6 +46,8 @@ struct Taken {
 
 /// What was taken from the client at one time and is being carried out.
 struct Batch {
+    arrived: Instant,
+    /// From when on its time counts.
     start: Instant,
     turn: Turn,
     /// Messages that are on their way: then there is nothing else in the batch.
@@ -60,7 +62,7 @@ impl Batch {
     /// An empty one, for about so many commands.
     fn new(start: Instant, size: &ValueSize, commands: usize) -> Self {
         let (turn, pending) = (Turn::new(size, commands), Few::with_capacity(commands));
-        Self { start, turn, rounds: Vec::new(), pending, long: Vec::new() }
+        Self { arrived: start, start, turn, rounds: Vec::new(), pending, long: Vec::new() }
     }
 }
 

@@ -10,7 +10,7 @@
 
 use super::cluster;
 use crate::actors::rounds::Round;
-use crate::actors::router::{Mode, Router, Settled, Target, Ticket, trouble_reply};
+use crate::actors::router::{Mode, Recall, Router, Settled, Target, Ticket, trouble_reply};
 use crate::ids::{Bucket, NodeId};
 use crate::kv::parse::Split;
 use crate::kv::{Command, Reply, ReplyError};
@@ -58,6 +58,7 @@ pub(super) struct Turn {
     is_brief: bool,
     /// That of the router before the first command was given its unit.
     outlook: (u64, usize),
+    recall: Option<Recall>,
 }
 
 /// How large a connection's values are, about: judged by those it got lately, and forgotten slowly.
@@ -97,6 +98,7 @@ impl Turn {
             sealed: false,
             is_brief: false,
             outlook: (0, 0),
+            recall: None,
         }
     }
 
@@ -124,6 +126,11 @@ impl Turn {
     /// No more commands join it.
     pub(super) fn seal(&mut self) {
         self.sealed = true;
+    }
+
+    /// By which it is kept from being sent again.
+    pub(super) fn recall(&mut self) -> Recall {
+        self.recall.get_or_insert_default().clone()
     }
 
     /// A command for the group of its bucket.
@@ -250,7 +257,11 @@ impl Turn {
             let asks = if self.is_brief { in_order(unit.asks) } else { unit.asks };
             (unit.target, Work::Keys(asks))
         });
-        (units.len() > 0).then(|| router.submit(units, mode))
+        let ticket = (units.len() > 0).then(|| router.submit(units, mode))?;
+        if let Some(recall) = self.recall.take() {
+            ticket.heed(recall);
+        }
+        Some(ticket)
     }
 
     /// Puts together what has become of its units, and sends on what scripts have published.

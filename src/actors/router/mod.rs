@@ -14,4 +14,4 @@ mod ticket;
 
 pub use flight::{Addresses, Mode, Router, worker_of};
 pub use target::Target;
-pub use ticket::{Settled, Ticket, trouble_reply};
+pub use ticket::{Recall, Settled, Ticket, trouble_reply};

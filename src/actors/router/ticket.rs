@@ -5,7 +5,7 @@ use crate::kv::{Reply, ReplyError};
 use crate::limits::UNIT_BYTES_MAX;
 use crate::net::message::{Outcome, Refusal};
 use smallvec::SmallVec;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::future::Future;
 use std::pin::Pin;
 use std::rc::Rc;
@@ -72,6 +72,18 @@ struct State {
     settled: SmallVec<[Option<Settled>; 1]>,
     missing: usize,
     waker: Option<Waker>,
+    recall: Option<Recall>,
+}
+
+/// Keeps the units of a ticket from being sent any more. What has left may still be carried out.
+#[derive(Clone, Debug, Default)]
+pub struct Recall(Rc<Cell<bool>>);
+
+impl Recall {
+    /// From now on.
+    pub fn pull(&self) {
+        self.0.set(true);
+    }
 }
 
 /// Resolves to the outcomes of some units, in the order in which they were given.
@@ -88,12 +100,23 @@ pub(super) struct Promise {
 /// A ticket for `units` units and a promise for each.
 pub(super) fn ticket(units: usize) -> (Ticket, impl Iterator<Item = Promise>) {
     let settled = std::iter::repeat_with(|| None).take(units).collect();
-    let state = Rc::new(RefCell::new(State { settled, missing: units, waker: None }));
+    let state = Rc::new(RefCell::new(State { settled, missing: units, waker: None, recall: None }));
     let ticket = Ticket(state.clone());
     (ticket, (0..units).map(move |position| Promise { state: state.clone(), position }))
 }
 
+impl Ticket {
+    /// Lets its units be recalled by this.
+    pub fn heed(&self, recall: Recall) {
+        self.0.borrow_mut().recall = Some(recall);
+    }
+}
+
 impl Promise {
+    pub(super) fn is_recalled(&self) -> bool {
+        self.state.borrow().recall.as_ref().is_some_and(|recall| recall.0.get())
+    }
+
     /// Puts the outcome in.
     pub(super) fn settle(self, settled: Settled) {
         let mut state = self.state.borrow_mut();

@@ -25,8 +25,8 @@ impl Machine {
 }
 
 impl<R: Rows> Rehearsal<'_, R> {
-    /// Whether a command would find something to take, or be refused, now that this key has changed.
-    pub fn ends(&mut self, words: &Words, key: &Bytes) -> bool {
+    /// Whether a command would find something to take, or be refused, because of these keys of its own.
+    pub fn ends<'a>(&mut self, words: &Words, keys: impl IntoIterator<Item = &'a Bytes>) -> bool {
         let wanted = match words.spec().group {
             "sorted-set" => "zset",
             group => group,
@@ -38,15 +38,12 @@ impl<R: Rows> Rehearsal<'_, R> {
         match self.finds(words) {
             Ok(finds) => finds,
             // A key of another type is none at all for those who wait for this one.
-            Err(_) => words.gives_up() || is_of_its_kind(key),
+            Err(_) => words.gives_up() || keys.into_iter().any(is_of_its_kind),
         }
     }
 
     /// Whether a command would find something to take.
-    ///
-    /// # Errors
-    /// What else it would meet.
-    pub fn finds(&mut self, words: &Words) -> Result<bool, ReplyError> {
+    fn finds(&mut self, words: &Words) -> Result<bool, ReplyError> {
         match self.machine.run_words(
             self.rows,
             &mut self.desk,

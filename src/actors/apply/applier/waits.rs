@@ -38,7 +38,7 @@ impl<S: ApplySink> Applier<S> {
                 Answer { unit: read.unit, outcome: Outcome::NotDone(Refusal::NoReplica) },
             ));
         };
-        if machine.rehearse(&self.overlay).finds(words) != Ok(false) {
+        if machine.rehearse(&self.overlay).ends(words, words.sources()) {
             return self.tell(vec![name], &SOMETHING);
         }
         words.sources().for_each(|key| machine.listen(key, true));
@@ -63,7 +63,7 @@ impl<S: ApplySink> Applier<S> {
             return;
         }
         let mut rehearsal = machine.rehearse(&self.overlay);
-        let mut ends = |words: &Words, key: &Bytes| rehearsal.ends(words, key);
+        let mut ends = |words: &Words, key: &Bytes| rehearsal.ends(words, [key]);
         let called = hosted.waiting.called(keys, &mut ends, self.now);
         self.unlisten(group);
         self.tell(called, &SOMETHING);

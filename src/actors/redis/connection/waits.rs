@@ -11,7 +11,7 @@ use crate::kv::parse::resolve;
 use crate::kv::{Command, Reply, ReplyError, Words};
 use crate::net::message::Outcome;
 use crate::time::UnixMillis;
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use std::io;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -21,6 +21,11 @@ use tokio::io::{AsyncRead, AsyncWrite};
 const AHEAD_BYTES_MAX: usize = 1024 * 1024;
 /// Before it is asked again after an error.
 const PAUSE: Duration = Duration::from_millis(100);
+/// A client may close its side right behind a command, and still read the reply. Once the command has
+/// been held up for so long, a closed side means that it has gone.
+const HALF_CLOSED: Duration = Duration::from_millis(100);
+/// The leader ends a wait in time, but a new one begins it anew: so much later it is ended here.
+const OVERDUE: Duration = Duration::from_millis(100);
 /// How long a client gives way at most, and between two looks whether somebody was served.
 const HEAD_START: Duration = Duration::from_millis(20);
 const LOOK: Duration = Duration::from_millis(1);
@@ -48,7 +53,13 @@ impl Connection {
         let (mut may_find, mut blocked) = (true, None);
         loop {
             if may_find && blocked.as_ref().is_none_or(Blocked::pause) {
-                let reply = self.ask(batch, Command::Words(words.clone()), output).await?;
+                self.flush(batch, output).await?;
+                let is_late = blocked.is_some() || batch.arrived.elapsed() > HALF_CLOSED;
+                if is_late && has_gone(&mut inlet.buffer, output).await {
+                    output.write().await?;
+                    return Err(io::ErrorKind::ConnectionAborted.into());
+                }
+                let reply = self.attempt(batch.start, &words, inlet, output).await?;
                 if reply.is_too_large() {
                     // With the ids that stand for `$`.
                     let long = Command::Words(words).as_long_read(self.caller.router.level());
@@ -71,15 +82,14 @@ impl Connection {
             let command = Command::Words(words.clone());
             let mode = self.caller.mode();
             let mut rest = std::pin::pin!(self.caller.router.wait_for(command, since, left, mode));
+            let overdue = tokio::time::sleep(Duration::from_millis(left) + OVERDUE);
+            let mut overdue = std::pin::pin!(overdue);
             let settled = loop {
                 tokio::select! {
                     biased;
+                    () = &mut overdue => return Ok(Reply::NilArray),
                     settled = &mut rest => break settled,
-                    read = output.read(&mut inlet.buffer), if inlet.buffer.len() < AHEAD_BYTES_MAX => {
-                        if read? == 0 {
-                            return Err(io::ErrorKind::ConnectionAborted.into());
-                        }
-                    }
+                    () = gone(&mut inlet.buffer, output) => return Err(io::ErrorKind::ConnectionAborted.into()),
                     () = entry.ear.stirred() => {
                         self.follow_policy();
                         if self.closing {
@@ -117,6 +127,30 @@ impl Connection {
                 }
             };
         }
+    }
+
+    /// Carries the command out once. The router may hold it for a whole election, so it is recalled
+    /// when its client goes.
+    async fn attempt<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        start: Instant,
+        words: &Words,
+        inlet: &mut Inlet,
+        output: &mut Output<'_, S>,
+    ) -> io::Result<Reply> {
+        let mut alone = Batch::new(start, &self.value_size, 1);
+        self.data(&mut alone, Command::Words(words.clone()), output).await?;
+        let recall = alone.turn.recall();
+        let mut replies = std::pin::pin!(self.finish(&mut alone.turn));
+        let replies = tokio::select! {
+            biased;
+            replies = &mut replies => replies,
+            () = gone(&mut inlet.buffer, output) => {
+                recall.pull();
+                replies.await
+            }
+        };
+        Ok(replies.into_iter().next().unwrap_or(Reply::Nil))
     }
 
     /// What a client has pushed in the same pipeline is left to those of this node who wait for it already.
@@ -191,5 +225,30 @@ impl Connection {
         }
         words.await_behind(ids.into_iter());
         Ok(None)
+    }
+}
+
+/// Resolves when the client has closed its side.
+async fn gone<S: AsyncRead + AsyncWrite + Unpin>(
+    buffer: &mut BytesMut,
+    output: &mut Output<'_, S>,
+) {
+    while buffer.len() < AHEAD_BYTES_MAX {
+        if !output.read(buffer).await.is_ok_and(|bytes| bytes > 0) {
+            return;
+        }
+    }
+    std::future::pending().await
+}
+
+/// Whether that has been heard by now.
+async fn has_gone<S: AsyncRead + AsyncWrite + Unpin>(
+    buffer: &mut BytesMut,
+    output: &mut Output<'_, S>,
+) -> bool {
+    tokio::select! {
+        biased;
+        () = gone(buffer, output) => true,
+        () = std::future::ready(()) => false,
     }
 }

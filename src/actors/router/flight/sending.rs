@@ -1,5 +1,6 @@
 //! Where a unit goes, and how it leaves: with all others of this turn for the same place.
 
+use super::super::gather::Sink;
 use super::{Destination, Flight, Inner, Mode, Observer, Place, RETRY_MILLIS, Target};
 use crate::actors::group::event::{Event, ReplyTo};
 use crate::actors::mailbox::Undelivered;
@@ -32,6 +33,9 @@ impl Inner {
     /// Puts a unit into the outgoing batch of the leader's node, or lets it wait.
     pub(super) fn send(&mut self, id: UnitId, now: MonoMillis) {
         let Some(flight) = self.flights.get(&id) else { return };
+        if matches!(&flight.sink, Sink::Asker(promise) if promise.is_recalled()) {
+            return self.expire(id);
+        }
         let group = self.group(flight.target);
         let mode = flight.mode;
         // Whoever waits does so where the group is led, and long replies begin there.

@@ -129,8 +129,8 @@ impl Inner {
         self.flush();
     }
 
-    /// The deadline has passed: say what is known.
-    fn expire(&mut self, id: UnitId) {
+    /// It is tried no more: say what is known.
+    pub(super) fn expire(&mut self, id: UnitId) {
         let Some(flight) = self.flights.get(&id) else { return };
         let outcome = not_done(flight, flight.refusal.unwrap_or(Refusal::NotLeader(None)));
         self.settle(id, outcome);
