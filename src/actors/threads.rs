@@ -5,7 +5,7 @@ use crate::actors::apply::{
     ApplyCommand, ApplyInboxes, ApplySink, Failure, Holdings, OnView, Source, Stats,
 };
 use crate::actors::comparing;
-use crate::actors::group::event::{Applied, Event, ReplyTo};
+use crate::actors::group::event::{Applied, Call, Event, ReplyTo};
 use crate::actors::group::message::GroupMessage;
 use crate::actors::metrics::{ApplyMetrics, LogMetrics};
 use crate::actors::migrator;
@@ -375,6 +375,12 @@ impl ApplySink for NodeSink {
 
     fn answers(&mut self, answers: Vec<(ReplyTo, Answer)>) {
         self.shared.deliver_all(answers);
+    }
+
+    fn called(&mut self, group: GroupId, calls: Vec<Call>) {
+        if let Some(replica) = self.shared.replica(group) {
+            replica.addr.do_send(Event::Called(calls).into());
+        }
     }
 
     fn applied(&mut self, group: GroupId, applied: Applied, stats: Stats) {

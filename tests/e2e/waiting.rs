@@ -31,10 +31,12 @@ fn wait_until_blocked(cluster: &Cluster, wanted: usize) {
     }
 }
 
-/// Six clients begin to wait, one after the other, and the third goes away; then five jobs come. Who got each, and
-/// the longest that a job took from its push to its client.
-fn five_jobs(cluster: &Cluster) -> (Vec<u16>, Duration) {
-    let mut pusher = cluster.client(1);
+/// The manual: a client whose command takes more than 20 ms may change places. A node counts whole
+/// milliseconds.
+const PATIENCE: Duration = Duration::from_millis(19);
+
+/// Six clients begin to wait, one after the other at all nodes, and the third goes away.
+fn five_waiting(cluster: &Cluster) -> Vec<(u16, Client)> {
     let mut waiting = Vec::new();
     for number in 0..6 {
         let mut client = cluster.client(number % NODES + 1);
@@ -44,6 +46,12 @@ fn five_jobs(cluster: &Cluster) -> (Vec<u16>, Duration) {
     }
     drop(waiting.remove(2));
     wait_until_blocked(cluster, 5);
+    waiting
+}
+
+/// Five jobs come one by one. Who got each, and the longest that a job took from its push to its client.
+fn five_jobs(cluster: &Cluster) -> (Vec<u16>, Duration) {
+    let (mut pusher, waiting) = (cluster.client(1), five_waiting(cluster));
     let (tell, served) = mpsc::channel();
     for (number, mut client) in waiting {
         let tell = tell.clone();
@@ -65,14 +73,33 @@ fn five_jobs(cluster: &Cluster) -> (Vec<u16>, Duration) {
 
 #[test]
 fn who_has_waited_for_longest_gets_the_first() {
-    /// The manual: a client whose command takes more than 20 ms may change places. A node counts whole milliseconds.
-    const PATIENCE: Duration = Duration::from_millis(19);
     let cluster = Cluster::start();
     eventually("jobs are served in order", || {
         let (order, slowest) = five_jobs(&cluster);
         assert!(order.is_sorted() || slowest >= PATIENCE, "{order:?}, each within {slowest:?}");
         order.is_sorted()
     });
+}
+
+#[test]
+fn jobs_that_come_at_once_go_in_order_and_before_a_newcomer() {
+    let cluster = Cluster::start_plain(gate::half());
+    for node in 1..=NODES {
+        eventually("jobs are served in order", || {
+            let (mut pusher, mut waiting) = (cluster.client(node), five_waiting(&cluster));
+            // A client counts as blocked a moment before the leader knows of it.
+            says(&mut pusher, "DEL jobs", ":0");
+            let pushed = Instant::now();
+            pusher.send(b"RPUSH jobs 0 1 2 3 4 5\r\nBLPOP jobs 0\r\n").expect("it listens");
+            assert_eq!(next(&mut pusher), ":6");
+            let clients = waiting.iter_mut().map(|(_, client)| client).chain([&mut pusher]);
+            let job =
+                |client: &mut Client| client.read().expect("a job").items()[1].text().to_owned();
+            let (jobs, took) = (Vec::from_iter(clients.map(job)), pushed.elapsed());
+            assert!(jobs.is_sorted() || took >= PATIENCE, "{jobs:?} within {took:?}");
+            jobs.is_sorted()
+        });
+    }
 }
 
 #[test]

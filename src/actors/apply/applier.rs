@@ -453,12 +453,12 @@ impl<S: ApplySink> Applier<S> {
                     overlay.set_applied(group, entry.index);
                     hosted.dirty = true;
                     hosted.news = true;
+                    hosted.waiting.came(routes);
                     self.touch(group);
                     self.entries += 1;
                     self.commands += replies.len() as u64;
                     self.end_notices(group, is_own);
                     self.route(replies, routes);
-                    self.ring(group);
                     if let Some(moment) = moment {
                         self.view_for(group, entry.index, moment);
                     }
@@ -601,11 +601,12 @@ impl<S: ApplySink> Applier<S> {
                 hosted.holdings = revision;
             }
         }
-        changed.into_iter().for_each(|group| self.call_all(group));
+        changed.into_iter().for_each(|group| self.stir_all(group));
     }
 
     fn report(&mut self) {
         self.report_holdings();
+        self.call_waiting();
         if !self.answers.is_empty() {
             self.sink.answers(std::mem::take(&mut self.answers));
         }

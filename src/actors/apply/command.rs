@@ -1,6 +1,6 @@
 //! What the apply thread is asked, and what it tells.
 
-use crate::actors::group::event::{Applied, ApplyItem, ReplyTo};
+use crate::actors::group::event::{Applied, ApplyItem, Call, ReplyTo};
 use crate::actors::snapshots::View;
 use crate::ids::{Epoch, Generation, GroupId, Index};
 use crate::kv::migration::Moves;
@@ -216,6 +216,10 @@ pub trait ApplySink: Send {
     fn clock(&mut self) -> MonoMillis;
     /// Replies for their askers.
     fn answers(&mut self, answers: Vec<(ReplyTo, Answer)>);
+    /// For the group's driver, before the answers: see [`Event::Called`].
+    ///
+    /// [`Event::Called`]: crate::actors::group::event::Event::Called
+    fn called(&mut self, group: GroupId, calls: Vec<Call>);
     /// Entries of a group are applied.
     fn applied(&mut self, group: GroupId, applied: Applied, stats: Stats);
     /// What a data group owns, or what moves, has changed. Told again if it is not taken.

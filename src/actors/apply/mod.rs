@@ -14,6 +14,7 @@ mod machine;
 #[cfg(test)]
 mod tests;
 mod thread;
+mod told;
 mod waiting;
 
 pub use applier::Applier;

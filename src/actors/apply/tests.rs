@@ -1,7 +1,7 @@
 //! The applier on a store whose reads can be made to fail and whose writes can be held back.
 
 use super::{Applier, ApplyCommand, ApplySink, Birth, Failure, Live, Opened, Stats};
-use crate::actors::group::event::{Applied, ApplyItem, ConfirmedRead, ReplyTo, Route};
+use crate::actors::group::event::{Applied, ApplyItem, Call, ConfirmedRead, ReplyTo, Route};
 use crate::ids::{Generation, GroupId, Index, NodeId, Term};
 use crate::kv::{Command as Keys, EntryBuilder, Genesis, Reply};
 use crate::net::message::{Answer, Ask, Outcome, Refusal, UnitId, Work};
@@ -39,6 +39,8 @@ impl ApplySink for Ear {
     fn answers(&mut self, mut answers: Vec<(ReplyTo, Answer)>) {
         self.0.lock().unwrap().answers.append(&mut answers);
     }
+
+    fn called(&mut self, _: GroupId, _: Vec<Call>) {}
 
     fn applied(&mut self, group: GroupId, applied: Applied, _: Stats) {
         self.0.lock().unwrap().applied.push((group, applied.index));

@@ -4,17 +4,15 @@
 //!
 //! What must always hold:
 //! - who has waited for longest is told first, and no more are told than would find something;
-//! - who was told and does not come is passed over after [`PATIENCE_MILLIS`].
+//! - what is there is left to those who were [`Told`], until they have come or their time is over.
 
-use crate::actors::group::event::ReplyTo;
+use super::told::Told;
+use crate::actors::group::event::{Call, ReplyTo, Route};
 use crate::kv::Words;
 use crate::net::message::{Await, UnitId};
 use crate::time::{MonoMillis, UnixMillis};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// How long what is there is left to those who were told.
-const PATIENCE_MILLIS: u64 = 20;
 
 /// A client, by the unit with which it waits.
 pub(in crate::actors::apply) type Name = (ReplyTo, UnitId);
@@ -27,11 +25,10 @@ pub(in crate::actors::apply) struct Waiting {
     queues: BTreeMap<Bytes, Queue>,
     /// When each gives up.
     ends: BTreeSet<(MonoMillis, Name)>,
-    /// When it is looked again whether something was left at a key.
-    looks: BTreeSet<(MonoMillis, Bytes)>,
-    /// The same by key: the time of who was told last counts.
-    look_at: BTreeMap<Bytes, MonoMillis>,
-    /// How often something was left there in a row.
+    told: Told,
+    /// Keys at which there may be something for somebody.
+    stirred: BTreeSet<Bytes>,
+    /// How often in a row those who were told of a key have not come.
     misses: BTreeMap<Bytes, u32>,
     /// Keys at which nobody waits any more.
     left: BTreeSet<Bytes>,
@@ -77,8 +74,9 @@ struct Client {
 }
 
 impl Waiting {
-    pub(in crate::actors::apply) fn is_empty(&self) -> bool {
-        self.clients.is_empty()
+    /// Whether nobody waits, and no bell is left of those who did.
+    pub(in crate::actors::apply) fn is_idle(&self) -> bool {
+        self.clients.is_empty() && self.left.is_empty()
     }
 
     /// The keys at which nobody waits any more, since this was asked last.
@@ -96,8 +94,7 @@ impl Waiting {
     /// When something has to be done even if nothing happens.
     pub(in crate::actors::apply) fn next_look(&self) -> Option<MonoMillis> {
         let end = self.ends.first().map(|(at, _)| *at);
-        let look = self.looks.first().map(|(at, _)| *at);
-        [end, look].into_iter().flatten().min()
+        [end, self.told.next_end()].into_iter().flatten().min()
     }
 
     /// Keeps a client. One that comes again takes its place again.
@@ -134,12 +131,61 @@ impl Waiting {
         }
     }
 
-    /// These keys have changed: those whose waiting ends with that, who are told and forgotten.
+    /// There may be something at these keys.
+    pub(in crate::actors::apply) fn stir(&mut self, keys: impl IntoIterator<Item = Bytes>) {
+        self.stirred.extend(keys.into_iter().filter(|key| self.queues.contains_key(key)));
+    }
+
+    /// These units have been carried out. Who was told may have left what it was told of, and taken something else.
+    pub(in crate::actors::apply) fn came(&mut self, routes: &[Route]) {
+        for route in routes {
+            if let Some(words) = self.told.came((route.to, route.unit)) {
+                self.stir(words.sources().cloned());
+            }
+        }
+    }
+
+    /// What was left to those who have not come in their time is for others. Whether there were any.
+    pub(in crate::actors::apply) fn pass_over(&mut self, now: MonoMillis) -> bool {
+        let absent = self.told.take_overdue(now);
+        let keys = BTreeSet::from_iter(absent.iter().flat_map(Words::sources));
+        for key in keys.into_iter().filter(|key| self.queues.contains_key(*key)) {
+            *self.misses.entry(key.clone()).or_default() += 1;
+            self.stirred.insert(key.clone());
+        }
+        !absent.is_empty()
+    }
+
+    /// Those who are to be told now, in this order, and those of them whose places are to be kept. `ends` tries a
+    /// command as if those that it tried before were done, and says whether a key of it ends its waiting.
     pub(in crate::actors::apply) fn called(
         &mut self,
-        keys: &BTreeSet<Bytes>,
-        ends: &mut dyn FnMut(&Words, &Bytes) -> bool,
+        ends: &mut dyn FnMut(&Words, Option<&Bytes>) -> bool,
         now: MonoMillis,
+    ) -> (Vec<Name>, Vec<Call>) {
+        let keys = std::mem::take(&mut self.stirred);
+        if keys.is_empty() {
+            return (Vec::new(), Vec::new());
+        }
+        for words in self.told.expected() {
+            ends(words, None);
+        }
+        let (called, mut calls) = (self.finders(&keys, ends), Vec::new());
+        for name in &called {
+            // Who only reads takes nothing from others.
+            if let Some(client) = self.clients.get(name).filter(|client| client.rivals.is_some()) {
+                calls.extend(self.told.add(*name, client.words.clone(), now));
+            }
+            self.remove(*name);
+        }
+        (called, calls)
+    }
+
+    /// Those whose waiting ends because of these keys.
+    fn finders(
+        &mut self,
+        keys: &BTreeSet<Bytes>,
+        ends: &mut dyn FnMut(&Words, Option<&Bytes>) -> bool,
     ) -> Vec<Name> {
         let (mut called, mut known) = (Vec::new(), BTreeSet::new());
         // Who waits at several may take from any: not before one who has waited there for longer.
@@ -158,7 +204,7 @@ impl Waiting {
                     continue;
                 }
                 let is_empty = client.rivals.as_ref().is_some_and(|rivals| empty.contains(rivals));
-                if is_empty || !ends(&client.words, key) {
+                if is_empty || !ends(&client.words, Some(key)) {
                     empty.extend(&client.rivals);
                     if called.len() == before || spare == 0 {
                         // Thousands may wait behind it, for whom there is nothing either.
@@ -176,30 +222,7 @@ impl Waiting {
                 self.misses.remove(key);
             }
         }
-        // What is left to somebody may lie at any of its keys.
-        let at = MonoMillis(now.0 + PATIENCE_MILLIS);
-        let told = called.iter().filter_map(|name| self.clients.get(name));
-        for key in told.flat_map(|client| client.words.sources()) {
-            if let Some(earlier) = self.look_at.insert(key.clone(), at) {
-                self.looks.remove(&(earlier, key.clone()));
-            }
-            self.looks.insert((at, key.clone()));
-        }
-        called.iter().for_each(|name| self.remove(*name));
         called
-    }
-
-    /// Keys that were left to somebody for long enough.
-    pub(in crate::actors::apply) fn take_looks(&mut self, now: MonoMillis) -> BTreeSet<Bytes> {
-        let mut keys = BTreeSet::new();
-        while self.looks.first().is_some_and(|(at, _)| *at <= now) {
-            keys.extend(self.looks.pop_first().map(|(_, key)| key));
-        }
-        for key in &keys {
-            self.look_at.remove(key);
-            *self.misses.entry(key.clone()).or_default() += 1;
-        }
-        keys
     }
 
     /// Those whose time is up, who are forgotten.
@@ -212,14 +235,19 @@ impl Waiting {
 
     /// All of them, who are forgotten.
     pub(in crate::actors::apply) fn take_all(&mut self) -> Vec<Name> {
-        std::mem::take(self).clients.into_keys().collect()
+        let Self { clients, queues, left, .. } = std::mem::take(self);
+        self.left = left.into_iter().chain(queues.into_keys()).collect();
+        clients.into_keys().collect()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::told::PATIENCE_MILLIS;
     use super::*;
     use crate::kv::Command;
+
+    const FROM: ReplyTo = ReplyTo::Worker(0);
 
     fn words(line: &str) -> Words {
         let words = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
@@ -227,25 +255,38 @@ mod tests {
     }
 
     fn name(unit: u64) -> Name {
-        (ReplyTo::Worker(0), UnitId(unit))
+        (FROM, UnitId(unit).prelude())
+    }
+
+    fn keep_as(waiting: &mut Waiting, name: Name, line: &str, since: u64) {
+        let command = Command::Words(words(line));
+        let wait = Await { command, since: UnixMillis(since), millis: 1_000 };
+        waiting.keep(name, words(line), &wait, MonoMillis(0));
     }
 
     fn keep(waiting: &mut Waiting, unit: u64, line: &str, since: u64) {
-        let command = Command::Words(words(line));
-        let wait = Await { command, since: UnixMillis(since), millis: 1_000 };
-        waiting.keep(name(unit), words(line), &wait, MonoMillis(0));
+        keep_as(waiting, name(unit), line, since);
     }
 
-    /// Those who are told when so many elements come to a key.
-    fn called(waiting: &mut Waiting, key: &'static str, mut elements: u64, now: u64) -> Vec<u64> {
-        let keys = BTreeSet::from([Bytes::from_static(key.as_bytes())]);
-        let mut ends = |_: &Words, _: &Bytes| {
+    fn came(waiting: &mut Waiting, unit: u64) {
+        waiting.came(&[Route { to: FROM, unit: UnitId(unit), replies: 1 }]);
+    }
+
+    /// Those who are told when there are so many elements.
+    fn told(waiting: &mut Waiting, mut elements: u64, now: u64) -> Vec<u64> {
+        let mut ends = |_: &Words, _: Option<&Bytes>| {
             let finds = elements > 0;
             elements = elements.saturating_sub(1);
             finds
         };
-        let called = waiting.called(&keys, &mut ends, MonoMillis(now));
-        called.into_iter().map(|(_, unit)| unit.0).collect()
+        let (called, _) = waiting.called(&mut ends, MonoMillis(now));
+        called.into_iter().map(|(_, unit)| unit.sequel().unwrap_or(unit).0).collect()
+    }
+
+    /// The same after a key has changed.
+    fn called(waiting: &mut Waiting, key: &'static str, elements: u64, now: u64) -> Vec<u64> {
+        waiting.stir([key.into()]);
+        told(waiting, elements, now)
     }
 
     #[test]
@@ -256,20 +297,36 @@ mod tests {
         keep(&mut waiting, 3, "BLMOVE a c LEFT LEFT 0", 20);
         assert_eq!(called(&mut waiting, "c", 9, 0), [0; 0], "nobody takes from there");
         assert_eq!(called(&mut waiting, "a", 2, 0), [2, 3]);
-        assert_eq!(waiting.next_look(), Some(MonoMillis(PATIENCE_MILLIS)));
-        assert_eq!(waiting.take_looks(MonoMillis(PATIENCE_MILLIS)).len(), 1);
+        (2..=3).for_each(|unit| came(&mut waiting, unit));
         assert_eq!(called(&mut waiting, "b", 1, 0), [1]);
-        assert!(waiting.is_empty() && waiting.keys().is_empty());
+        came(&mut waiting, 1);
+        assert!(waiting.keys().is_empty() && waiting.next_look().is_none());
     }
 
     #[test]
-    fn who_is_told_has_all_its_time_whoever_was_told_before() {
+    fn what_somebody_was_told_of_is_left_to_it_for_its_time() {
         let mut waiting = Waiting::default();
-        (1..=3).for_each(|unit| keep(&mut waiting, unit, "BLPOP a 0", unit));
+        (1..=5).for_each(|unit| keep(&mut waiting, unit, "BLPOP a 0", unit));
         assert_eq!(called(&mut waiting, "a", 1, 0), [1]);
-        assert_eq!(called(&mut waiting, "a", 1, 19), [2]);
-        assert!(waiting.take_looks(MonoMillis(18 + PATIENCE_MILLIS)).is_empty());
-        assert_eq!(waiting.take_looks(MonoMillis(19 + PATIENCE_MILLIS)).len(), 1);
+        assert_eq!(called(&mut waiting, "a", 2, 19), [2], "the first is still there");
+        assert_eq!(waiting.next_look(), Some(MonoMillis(PATIENCE_MILLIS)));
+        assert!(!waiting.pass_over(MonoMillis(PATIENCE_MILLIS - 1)));
+        assert!(waiting.pass_over(MonoMillis(PATIENCE_MILLIS)));
+        assert_eq!(told(&mut waiting, 2, PATIENCE_MILLIS), [3, 4], "one more, should it not come");
+        assert_eq!(waiting.next_look(), Some(MonoMillis(19 + PATIENCE_MILLIS)));
+    }
+
+    #[test]
+    fn who_cannot_be_known_when_it_comes_keeps_nobody_waiting() {
+        let mut waiting = Waiting::default();
+        (1..=3).for_each(|unit| keep_as(&mut waiting, (FROM, UnitId(unit)), "BLPOP a 0", unit));
+        assert_eq!(called(&mut waiting, "a", 1, 0), [1]);
+        waiting.stir(["a".into()]);
+        let mut elements = [true].into_iter();
+        let (called, calls) = waiting.called(&mut |_, _| elements.next().is_some(), MonoMillis(1));
+        assert!(called == [(FROM, UnitId(2))] && calls.is_empty());
+        assert!(waiting.pass_over(MonoMillis(PATIENCE_MILLIS)));
+        assert_eq!(told(&mut waiting, 1, PATIENCE_MILLIS), [3]);
     }
 
     #[test]
@@ -277,24 +334,27 @@ mod tests {
         let mut waiting = Waiting::default();
         let lines = ["BLPOP a a 0", "BLPOP a 0", "XREAD BLOCK 0 STREAMS a 1", "BZPOPMIN a 0"];
         (0..).zip(lines).for_each(|(unit, line)| keep(&mut waiting, unit, line, unit));
-        let (keys, mut tried) = (waiting.keys(), Vec::new());
-        let mut ends = |words: &Words, _: &Bytes| {
+        let mut tried = Vec::new();
+        let mut ends = |words: &Words, _: Option<&Bytes>| {
             tried.push(words.spec().name);
             words.spec().name == "bzpopmin"
         };
-        assert_eq!(waiting.called(&keys, &mut ends, MonoMillis(0)), [name(3)]);
+        waiting.stir(waiting.keys());
+        assert_eq!(waiting.called(&mut ends, MonoMillis(0)).0, [name(3)]);
         assert_eq!(tried, ["blpop", "xread", "bzpopmin"]);
         (1..=2).for_each(|unit| waiting.remove(name(unit)));
         assert!(waiting.queues.values().flat_map(|queue| queue.kinds.values()).eq([&1]));
     }
 
     #[test]
-    fn all_keys_of_who_was_told_are_looked_at_again() {
+    fn all_keys_of_who_has_come_are_looked_at_again() {
         let mut waiting = Waiting::default();
-        keep(&mut waiting, 1, "BLPOP b a 0", 1);
+        keep(&mut waiting, 1, "BLPOP a b 0", 1);
         keep(&mut waiting, 2, "BLPOP b 0", 2);
-        assert_eq!(called(&mut waiting, "a", 1, 0), [1]);
-        assert!(waiting.take_looks(MonoMillis(PATIENCE_MILLIS)).contains(&b"b"[..]));
+        assert_eq!(called(&mut waiting, "b", 1, 0), [1]);
+        assert_eq!(told(&mut waiting, 2, 0), [0; 0], "nothing has happened");
+        came(&mut waiting, 1);
+        assert_eq!(told(&mut waiting, 1, 0), [2]);
     }
 
     #[test]
@@ -302,8 +362,9 @@ mod tests {
         let mut waiting = Waiting::default();
         keep(&mut waiting, 1, "BLPOP b 0", 1);
         keep(&mut waiting, 2, "BLPOP b a 0", 2);
-        let called = waiting.called(&waiting.keys(), &mut |_, _| true, MonoMillis(0));
-        assert_eq!(called, [name(1), name(2)]);
+        waiting.stir(waiting.keys());
+        let (_, calls) = waiting.called(&mut |_, _| true, MonoMillis(0));
+        assert!(calls.iter().map(|call| call.unit.0).eq([1, 2]));
     }
 
     #[test]
@@ -315,6 +376,7 @@ mod tests {
         waiting.remove(name(1));
         assert!(waiting.take_ended(MonoMillis(999)).is_empty());
         assert_eq!(waiting.take_ended(MonoMillis(1_000)), [name(2)]);
-        assert!(waiting.is_empty() && waiting.next_look().is_none());
+        assert_eq!(waiting.take_left().len(), 1);
+        assert!(waiting.is_idle() && waiting.next_look().is_none());
     }
 }

@@ -20,6 +20,7 @@ use super::event::{
     Applied, ApplyItem, Effects, Event, Lead, Leaver, Now, Offer, ReplyTo, SnapshotUse,
 };
 use super::freshness::Freshness;
+use super::line::Line;
 use super::log_span::LogSpan;
 use super::memberships::Memberships;
 use super::neighbours::Neighbours;
@@ -61,6 +62,8 @@ pub struct Driver {
     ready: Ready,
     lead: Lead,
     clock: StampClock,
+    /// Units that wait for those of other clients, before they are queued.
+    line: Line,
     /// Units that wait to be put into an entry.
     queued: VecDeque<(ReplyTo, Unit)>,
     proposals: Proposals,
@@ -132,6 +135,7 @@ impl Driver {
             raft,
             ready: Ready::default(),
             clock: StampClock::new(applied.time),
+            line: Line::default(),
             queued: VecDeque::new(),
             proposals: Proposals::default(),
             reads: Reads::default(),
@@ -262,6 +266,7 @@ impl Driver {
             // The turn sees to it.
             Event::Alarm => {}
             Event::Units(from, units) => self.take(from, units, now.mono, out),
+            Event::Called(calls) => calls.into_iter().for_each(|call| self.line.expect(call)),
             Event::Persisted(generation, number) if generation == self.generation => {
                 self.persisted(number, out);
             }
@@ -332,6 +337,7 @@ impl Driver {
         self.raft.is_quiet()
             && self.raft.applied_index() == self.raft.last_index()
             && self.unsynced.is_empty()
+            && self.line.is_empty()
             && self.queued.is_empty()
             && self.reads.units() == 0
             && self.due_entry.is_none()
@@ -443,6 +449,7 @@ impl Driver {
 
     /// Ends a turn: units into entries, reads to the core, and the core's wishes carried out.
     fn turn(&mut self, now: Now, out: &mut Effects) {
+        self.line.pass_over(now.mono, &mut self.queued);
         let mut ready = std::mem::take(&mut self.ready);
         loop {
             self.pass_on(now.mono);

@@ -4,6 +4,7 @@
 use super::caretaker::Wish;
 use crate::actors::liveness::Health;
 use crate::ids::{Generation, GroupId, Incarnation, Index, NodeId, ReadyNumber, Term};
+use crate::kv::Words;
 use crate::net::message::{Answer, Unit, UnitId, Work};
 use crate::raft::{Entry, Membership, MembershipChange, Message, ProposeError, Role, SnapshotMeta};
 use crate::store::wal::LogWrite;
@@ -46,6 +47,9 @@ pub enum Event {
     Persisted(Generation, ReadyNumber),
     /// The apply thread has applied entries.
     Applied(Applied),
+    /// The apply thread is about to tell these clients, in this order, that there is something to take. There may
+    /// be none: the time of an earlier one is over.
+    Called(Vec<Call>),
     /// Entries read back from disk, asked for by [`Effects::fetches`].
     Fetched {
         /// The life of the driver that asked.
@@ -127,6 +131,19 @@ pub enum Event {
         /// The last term of its lead.
         term: Term,
     },
+}
+
+/// A client that is told of something to take.
+#[derive(Clone, Debug)]
+pub struct Call {
+    /// Its router.
+    pub to: ReplyTo,
+    /// The name under which its command will come.
+    pub unit: UnitId,
+    /// That command.
+    pub words: Words,
+    /// Until when it is waited for.
+    pub until: MonoMillis,
 }
 
 /// A replica that asks whether its group can do without it.

@@ -10,6 +10,7 @@ pub mod era;
 pub mod event;
 mod freshness;
 pub mod intake;
+mod line;
 mod log_span;
 mod memberships;
 pub mod message;

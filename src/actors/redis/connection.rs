@@ -46,6 +46,7 @@ struct Taken {
 
 /// What was taken from the client at one time and is being carried out.
 struct Batch {
+    /// When it was read from the client, which may have been paused since.
     arrived: Instant,
     /// From when on its time counts.
     start: Instant,
@@ -89,12 +90,6 @@ impl Pending {
     /// Whether it is this command, or a transaction with it.
     fn has(&self, name: Name) -> bool {
         self.is(name) || self.within.iter().any(|(found, _)| found.command.id == name)
-    }
-
-    /// Whether it may make this key grow.
-    fn adds_to(&self, key: &[u8]) -> bool {
-        let spec = self.found.map(|found| found.spec()).filter(|spec| spec.is(flag::DENYOOM));
-        spec.is_some_and(|spec| spec.keys_of(&self.request.arguments).any(|own| own == key))
     }
 
     /// Whether its user lost the right to it while it waited.

@@ -248,12 +248,6 @@ impl Registry {
         self.awaited.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// How many wait at the keys at which this command would.
-    pub(super) fn waiting_with(&self, words: &Words) -> usize {
-        let awaited = self.awaited();
-        words.sources().filter_map(|key| awaited.get(&(words.gives_up(), key.clone()))).sum()
-    }
-
     /// At how many keys somebody waits for something to take; and at how many by a command that ends when the key
     /// goes.
     pub(super) fn awaited_keys(&self) -> (usize, usize) {

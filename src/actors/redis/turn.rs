@@ -15,7 +15,7 @@ use crate::ids::{Bucket, NodeId};
 use crate::kv::parse::Split;
 use crate::kv::{Command, Reply, ReplyError};
 use crate::limits;
-use crate::net::message::{Ask, Outcome, Refusal, Work};
+use crate::net::message::{Ask, Outcome, Refusal, UnitId, Work};
 use smallvec::SmallVec;
 
 /// Where a unit of several commands ends, bytes; a larger command goes alone.
@@ -58,7 +58,9 @@ pub(super) struct Turn {
     is_brief: bool,
     /// That of the router before the first command was given its unit.
     outlook: (u64, usize),
+    /// Of a command that waits: what keeps it from being sent again, and the name that the leader expects.
     recall: Option<Recall>,
+    name: Option<UnitId>,
 }
 
 /// How large a connection's values are, about: judged by those it got lately, and forgotten slowly.
@@ -99,6 +101,7 @@ impl Turn {
             is_brief: false,
             outlook: (0, 0),
             recall: None,
+            name: None,
         }
     }
 
@@ -128,8 +131,10 @@ impl Turn {
         self.sealed = true;
     }
 
-    /// By which it is kept from being sent again.
-    pub(super) fn recall(&mut self) -> Recall {
+    /// It is an attempt of a command that waits, perhaps under a name that is expected. Returns what keeps it from
+    /// being sent again.
+    pub(super) fn attempt(&mut self, name: Option<UnitId>) -> Recall {
+        self.name = name;
         self.recall.get_or_insert_default().clone()
     }
 
@@ -237,13 +242,16 @@ impl Turn {
 
     /// Sends everything off; the replies, in order. It is not to be used any more.
     pub(super) async fn finish(&mut self, router: &Router, mode: Mode) -> Few<Reply> {
-        let overtaken =
-            if self.is_brief { self.units.iter().map(overtaken).collect() } else { Vec::new() };
+        let final_reads = if self.is_brief {
+            self.units.iter().map(before_last_write).collect()
+        } else {
+            Vec::new()
+        };
         let settled = match self.submit(router, mode) {
             Some(ticket) => ticket.await,
             None => Few::new(),
         };
-        let mut replies = self.replies(settled, &overtaken, router, mode);
+        let mut replies = self.replies(settled, &final_reads, router, mode);
         for reply in &mut replies {
             if let Reply::Redirect(redirect) = *reply {
                 *reply = Box::pin(cluster::moved(router, redirect)).await.into();
@@ -257,7 +265,7 @@ impl Turn {
             let asks = if self.is_brief { in_order(unit.asks) } else { unit.asks };
             (unit.target, Work::Keys(asks))
         });
-        let ticket = (units.len() > 0).then(|| router.submit(units, mode))?;
+        let ticket = (units.len() > 0).then(|| router.submit_as(self.name, units, mode))?;
         if let Some(recall) = self.recall.take() {
             ticket.heed(recall);
         }
@@ -268,13 +276,13 @@ impl Turn {
     fn replies(
         &mut self,
         settled: Few<Settled>,
-        overtaken: &[usize],
+        final_reads: &[usize],
         router: &Router,
         mode: Mode,
     ) -> Few<Reply> {
         let mut units: Few<_> = settled.into_iter().map(|one| Answered::of(one, mode)).collect();
-        for (unit, overtaken) in units.iter_mut().zip(overtaken) {
-            let replies = unit.replies.as_mut_slice().iter_mut().take(*overtaken);
+        for (unit, count) in units.iter_mut().zip(final_reads) {
+            let replies = unit.replies.as_mut_slice().iter_mut().take(*count);
             for reply in replies.filter(|reply| reply.is_too_large()) {
                 *reply = ReplyError::too_large_before_writes().into();
             }
@@ -344,7 +352,7 @@ fn in_order(asks: Vec<Ask>) -> Vec<Ask> {
 }
 
 /// So many of a unit's commands have a write behind them, and must not be repeated.
-fn overtaken(unit: &Draft) -> usize {
+fn before_last_write(unit: &Draft) -> usize {
     let changes = |command: &Command| match command {
         Command::Words(words) if words.is_write() => words.as_read().is_none(),
         command => command.is_write(),

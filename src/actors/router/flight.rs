@@ -301,6 +301,18 @@ impl Router {
         units: impl IntoIterator<Item = (Target, Work), IntoIter: ExactSizeIterator>,
         mode: Mode,
     ) -> Ticket {
+        self.submit_as(None, units, mode)
+    }
+
+    /// The same; the first under a name that [`Rest::sequel`] gave.
+    ///
+    /// [`Rest::sequel`]: rests::Rest::sequel
+    pub(in crate::actors) fn submit_as(
+        &self,
+        mut name: Option<UnitId>,
+        units: impl IntoIterator<Item = (Target, Work), IntoIter: ExactSizeIterator>,
+        mode: Mode,
+    ) -> Ticket {
         let units = units.into_iter();
         let (ticket, promises) = ticket(units.len());
         let mut inner = self.0.borrow_mut();
@@ -308,7 +320,8 @@ impl Router {
         let now = inner.shared.mono();
         for ((target, mut work), promise) in units.zip(promises) {
             inner.renew(&mut work);
-            inner.admit(target, work, mode, Sink::Asker(promise), now);
+            let id = name.take().unwrap_or_else(|| inner.name());
+            inner.admit(id, target, work, mode, Sink::Asker(promise), now);
         }
         drop(inner);
         self.schedule_flush();
@@ -455,12 +468,13 @@ impl Inner {
     /// Sends a unit on its way, unless it is refused at once.
     fn admit(
         &mut self,
+        id: UnitId,
         target: Target,
         work: Work,
         mode: Mode,
         sink: Sink,
         now: MonoMillis,
-    ) -> Option<UnitId> {
+    ) {
         let bytes = work.bytes();
         let refusal = if bytes > limits::UNIT_BYTES_MAX {
             Some(Refusal::TooLarge)
@@ -470,8 +484,7 @@ impl Inner {
             Some(Refusal::Busy)
         };
         if let Some(refusal) = refusal {
-            sink.settle(Settled::from(Outcome::NotDone(refusal)));
-            return None;
+            return sink.settle(Settled::from(Outcome::NotDone(refusal)));
         }
         let rest = rest_millis(&work);
         let flight = Flight {
@@ -492,16 +505,19 @@ impl Inner {
             redirects: 0,
             refusal: None,
         };
-        let id = self.insert(flight);
+        self.flights.insert(id, Box::new(flight));
         self.send(id, now);
-        Some(id)
     }
 
     fn insert(&mut self, flight: Flight) -> UnitId {
-        self.last_unit += 1;
-        let id = UnitId(self.last_unit);
+        let id = self.name();
         self.flights.insert(id, Box::new(flight));
         id
+    }
+
+    fn name(&mut self) -> UnitId {
+        self.last_unit += 1;
+        UnitId(self.last_unit)
     }
 
     fn settle(&mut self, id: UnitId, outcome: Outcome) {

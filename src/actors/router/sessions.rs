@@ -1,4 +1,5 @@
-//! This router as a client of the groups: the sessions under which it forwards writes.
+//! This router as a client of the groups: the sessions under which it forwards writes, and the
+//! reads that stand before them in a unit.
 //!
 //! One for each group, under a client id of its own. A group forgets a session's replies up to the
 //! lowest unanswered request; with one session for all, a group that does not answer would keep the

@@ -9,12 +9,29 @@ use crate::time::UnixMillis;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// Names a unit to whoever sent it; only the sender gives it a meaning.
+/// Names a unit to whoever sent it. Others know nothing of it but its [sequel](UnitId::sequel).
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
 #[serde(transparent)]
 pub struct UnitId(pub u64);
+
+impl UnitId {
+    /// No sender counts so far, and the number of its router stands above.
+    const HAS_SEQUEL: u64 = 1 << 47;
+
+    /// The name of a [`Work::Await`] whose client will send its command under this name.
+    #[must_use]
+    pub fn prelude(self) -> Self {
+        Self(self.0 | Self::HAS_SEQUEL)
+    }
+
+    /// The other way round. Earlier releases, and nodes that pass a unit on, do not say it.
+    #[must_use]
+    pub fn sequel(self) -> Option<Self> {
+        (self.0 & Self::HAS_SEQUEL != 0).then_some(Self(self.0 & !Self::HAS_SEQUEL))
+    }
+}
 
 /// What a command is charged with besides its keys and values, bytes.
 pub(crate) const COMMAND_WRAPPING_BYTES: usize = 80;

@@ -3,7 +3,7 @@
 
 use super::incoming::Arrival;
 use eraft::actors::apply::{ApplySink, Failure, Holdings, Stats};
-use eraft::actors::group::event::{Applied, Event, ReplyTo};
+use eraft::actors::group::event::{Applied, Call, Event, ReplyTo};
 use eraft::actors::snapshots::View;
 use eraft::ids::{Generation, GroupId, Index};
 use eraft::net::message::Answer;
@@ -80,6 +80,10 @@ impl ApplySink for Sink {
 
     fn answers(&mut self, answers: Vec<(ReplyTo, Answer)>) {
         self.with(|told| told.answers.extend(answers.into_iter().map(|(_, answer)| answer)));
+    }
+
+    fn called(&mut self, group: GroupId, calls: Vec<Call>) {
+        self.with(|told| told.events.push((group, Event::Called(calls))));
     }
 
     fn applied(&mut self, group: GroupId, applied: Applied, _: Stats) {

@@ -4,14 +4,13 @@ use super::super::machine::Machine;
 use super::super::waiting::Name;
 #[cfg(doc)]
 use super::super::waiting::Waiting;
-use super::{Applier, Hosted};
+use super::Applier;
 use crate::actors::apply::ApplySink;
 use crate::actors::group::event::ConfirmedRead;
 use crate::ids::GroupId;
-use crate::kv::{self, Command, Reply, Words};
+use crate::kv::{Command, Reply, Words};
 use crate::net::message::{Answer, Outcome, Refusal, Work};
 use bytes::Bytes;
-use std::collections::BTreeSet;
 
 /// What a client that waits is told when it should try.
 const SOMETHING: Reply = Reply::Integer(1);
@@ -38,33 +37,34 @@ impl<S: ApplySink> Applier<S> {
                 Answer { unit: read.unit, outcome: Outcome::NotDone(Refusal::NoReplica) },
             ));
         };
-        if machine.rehearse(&self.overlay).ends(words, words.sources()) {
-            return self.tell(vec![name], &SOMETHING);
-        }
         words.sources().for_each(|key| machine.listen(key, true));
         hosted.waiting.keep(name, words.clone(), &wait, self.now);
-    }
-
-    /// Tells those who wait what the last entry has brought them.
-    pub(super) fn ring(&mut self, group: GroupId) {
-        let Some(hosted) = self.groups.get_mut(&group) else { return };
-        if hosted.waiting.is_empty() {
-            return;
+        if machine.rehearse(&self.overlay).ends(words, words.sources()) {
+            // Whether it is for this one is seen in turn.
+            hosted.waiting.stir(words.sources().cloned());
+            self.with_news.insert(group);
         }
-        let machine = hosted.machine.as_mut().and_then(Machine::keys_mut);
-        let rung = machine.map(kv::Machine::take_rung).unwrap_or_default();
-        self.call(group, &rung);
     }
 
-    fn call(&mut self, group: GroupId, keys: &BTreeSet<Bytes>) {
+    /// Tells those who wait what has come for them.
+    pub(super) fn call_waiting(&mut self) {
+        let waits =
+            |group: &&GroupId| self.groups.get(group).is_some_and(|it| !it.waiting.is_idle());
+        for group in Vec::from_iter(self.with_news.iter().filter(waits).copied()) {
+            self.call(group);
+        }
+    }
+
+    fn call(&mut self, group: GroupId) {
         let Some(hosted) = self.groups.get_mut(&group) else { return };
         let Some(machine) = hosted.machine.as_mut().and_then(Machine::keys_mut) else { return };
-        if keys.is_empty() {
-            return;
-        }
+        hosted.waiting.stir(machine.take_rung());
         let mut rehearsal = machine.rehearse(&self.overlay);
-        let mut ends = |words: &Words, key: &Bytes| rehearsal.ends(words, [key]);
-        let called = hosted.waiting.called(keys, &mut ends, self.now);
+        let mut ends = |words: &Words, key: Option<&Bytes>| rehearsal.ends(words, key);
+        let (called, calls) = hosted.waiting.called(&mut ends, self.sink.clock());
+        if !calls.is_empty() {
+            self.sink.called(group, calls);
+        }
         self.unlisten(group);
         self.tell(called, &SOMETHING);
     }
@@ -79,28 +79,26 @@ impl<S: ApplySink> Applier<S> {
     }
 
     /// Buckets have come or gone: who waits at a key that is elsewhere now has to go there.
-    pub(super) fn call_all(&mut self, group: GroupId) {
-        let keys = self.groups.get(&group).map(|hosted| hosted.waiting.keys());
-        self.call(group, &keys.unwrap_or_default());
+    pub(super) fn stir_all(&mut self, group: GroupId) {
+        if let Some(hosted) = self.groups.get_mut(&group) {
+            hosted.waiting.stir(hosted.waiting.keys());
+        }
     }
 
     /// What is to be done because of the time.
     pub(super) fn look_after_waiting(&mut self) {
-        let now = self.now;
-        let is_due = |hosted: &Hosted| hosted.waiting.next_look().is_some_and(|at| at <= now);
-        let due: Vec<_> = self
-            .groups
-            .iter()
-            .filter(|(_, hosted)| is_due(hosted))
-            .map(|(group, _)| *group)
-            .collect();
-        for group in due {
-            let Some(hosted) = self.groups.get_mut(&group) else { continue };
-            let (ended, keys) = (hosted.waiting.take_ended(now), hosted.waiting.take_looks(now));
-            self.tell(ended, &Reply::Nil);
-            self.call(group, &keys);
-            self.unlisten(group);
+        let mut ended = Vec::new();
+        for (group, hosted) in &mut self.groups {
+            if hosted.waiting.next_look().is_none_or(|at| at > self.now) {
+                continue;
+            }
+            ended.extend(hosted.waiting.take_ended(self.now));
+            if hosted.waiting.pass_over(self.now) {
+                self.sink.called(*group, Vec::new());
+            }
+            self.with_news.insert(*group);
         }
+        self.tell(ended, &Reply::Nil);
     }
 
     /// Whoever waits here has to wait elsewhere.

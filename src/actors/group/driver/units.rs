@@ -30,7 +30,8 @@ impl Driver {
         now: MonoMillis,
         out: &mut Effects,
     ) {
-        let waiting = self.queued.len() + self.proposals.units() + self.reads.units();
+        let waiting =
+            self.line.units() + self.queued.len() + self.proposals.units() + self.reads.units();
         let room = limits::GROUP_REQUESTS_MAX.saturating_sub(waiting);
         for (position, mut unit) in units.into_iter().enumerate() {
             // Its view was confirmed with the first piece: no lead and no quorum are needed.
@@ -68,7 +69,7 @@ impl Driver {
             } else if self.disk_low && self.kind.grows(&unit.work) {
                 refuse(from, &unit, Refusal::DiskLow, out);
             } else {
-                self.queued.push_back((from, unit));
+                self.line.come(from, unit, &mut self.queued);
             }
         }
     }
@@ -79,6 +80,7 @@ impl Driver {
         // A unit that was not proposed is in no log, and a read changes nothing.
         let not_done =
             |unit: &Unit| Answer { unit: unit.id, outcome: Outcome::NotDone(Refusal::NoReplica) };
+        self.line.dissolve(&mut self.queued);
         answers.extend(self.queued.drain(..).map(|(to, unit)| (to, not_done(&unit))));
         self.reads.abandon(Refusal::NoReplica, answers);
         self.proposals.abandon(answers);
@@ -250,6 +252,7 @@ impl Driver {
     }
 
     pub(super) fn refuse_queued(&mut self, refusal: Refusal, out: &mut Effects) {
+        self.line.dissolve(&mut self.queued);
         for (to, unit) in std::mem::take(&mut self.queued) {
             refuse(to, &unit, refusal, out);
         }

@@ -6,10 +6,9 @@
 use super::{Batch, Connection, Inlet};
 use crate::actors::redis::output::Output;
 use crate::actors::redis::registry::{Blocked, Unblocked};
-use crate::database::shown;
 use crate::kv::parse::resolve;
 use crate::kv::{Command, Reply, ReplyError, Words};
-use crate::net::message::Outcome;
+use crate::net::message::{Outcome, UnitId};
 use crate::time::UnixMillis;
 use bytes::{Bytes, BytesMut};
 use std::io;
@@ -26,9 +25,6 @@ const PAUSE: Duration = Duration::from_millis(100);
 const HALF_CLOSED: Duration = Duration::from_millis(100);
 /// The leader ends a wait in time, but a new one begins it anew: so much later it is ended here.
 const OVERDUE: Duration = Duration::from_millis(100);
-/// How long a client gives way at most, and between two looks whether somebody was served.
-const HEAD_START: Duration = Duration::from_millis(20);
-const LOOK: Duration = Duration::from_millis(1);
 /// A clock that is so near to what most nodes take for the time is right, milliseconds.
 const CLOCK_NOISE_MILLIS: u64 = 250;
 
@@ -47,10 +43,9 @@ impl Connection {
             return Ok(trouble.into());
         }
         let patience = words.patience().filter(|millis| *millis > 0).unwrap_or(u64::MAX);
-        self.give_way(batch, &words, output).await?;
         let (entry, port) = (self.caller.entry.clone(), self.caller.port.clone());
         // It counts as blocked until it has taken something.
-        let (mut may_find, mut blocked) = (true, None);
+        let (mut may_find, mut blocked, mut name) = (true, None, None);
         loop {
             if may_find && blocked.as_ref().is_none_or(Blocked::pause) {
                 self.flush(batch, output).await?;
@@ -59,7 +54,7 @@ impl Connection {
                     output.write().await?;
                     return Err(io::ErrorKind::ConnectionAborted.into());
                 }
-                let reply = self.attempt(batch.start, &words, inlet, output).await?;
+                let reply = self.attempt(batch.start, name.take(), &words, inlet, output).await?;
                 if reply.is_too_large() {
                     // With the ids that stand for `$`.
                     let long = Command::Words(words).as_long_read(self.caller.router.level());
@@ -82,6 +77,7 @@ impl Connection {
             let command = Command::Words(words.clone());
             let mode = self.caller.mode();
             let mut rest = std::pin::pin!(self.caller.router.wait_for(command, since, left, mode));
+            name = Some(rest.sequel());
             let overdue = tokio::time::sleep(Duration::from_millis(left) + OVERDUE);
             let mut overdue = std::pin::pin!(overdue);
             let settled = loop {
@@ -134,13 +130,14 @@ impl Connection {
     async fn attempt<S: AsyncRead + AsyncWrite + Unpin>(
         &mut self,
         start: Instant,
+        name: Option<UnitId>,
         words: &Words,
         inlet: &mut Inlet,
         output: &mut Output<'_, S>,
     ) -> io::Result<Reply> {
         let mut alone = Batch::new(start, &self.value_size, 1);
         self.data(&mut alone, Command::Words(words.clone()), output).await?;
-        let recall = alone.turn.recall();
+        let recall = alone.turn.attempt(name);
         let mut replies = std::pin::pin!(self.finish(&mut alone.turn));
         let replies = tokio::select! {
             biased;
@@ -151,30 +148,6 @@ impl Connection {
             }
         };
         Ok(replies.into_iter().next().unwrap_or(Reply::Nil))
-    }
-
-    /// What a client has pushed in the same pipeline is left to those of this node who wait for it already.
-    async fn give_way<S: AsyncRead + AsyncWrite + Unpin>(
-        &mut self,
-        batch: &mut Batch,
-        words: &Words,
-        output: &mut Output<'_, S>,
-    ) -> io::Result<()> {
-        let is_fed = |key| batch.pending.iter().any(|it| it.adds_to(&shown(key)));
-        if words.rivals().is_none() || !words.sources().any(is_fed) {
-            return Ok(());
-        }
-        let port = self.caller.port.clone();
-        let before = port.registry.waiting_with(words);
-        self.flush(batch, output).await?;
-        let began = Instant::now();
-        while before > 0
-            && port.registry.waiting_with(words) >= before
-            && began.elapsed() < HEAD_START
-        {
-            tokio::time::sleep(LOOK).await;
-        }
-        Ok(())
     }
 
     /// The time by which those who wait are ordered. What is known of other clocks is late by the way that it came,

@@ -24,8 +24,7 @@ const REST_MILLIS: u64 = 60_000;
 /// client does not wait any more.
 pub struct Rest {
     router: Router,
-    /// `None` if it was refused.
-    id: Option<UnitId>,
+    sequel: UnitId,
     ticket: Ticket,
 }
 
@@ -37,15 +36,16 @@ impl Router {
         let work = Work::Await(Await { command, since, millis: millis.min(REST_MILLIS) });
         let (ticket, mut promises) = ticket(1);
         let promise = promises.next().expect("one for one");
-        let id = {
+        let sequel = {
             let mut inner = self.0.borrow_mut();
             inner.refresh();
-            let now = inner.shared.mono();
-            inner.admit(target, work, mode, Sink::Asker(promise), now)
+            let (sequel, now) = (inner.name(), inner.shared.mono());
+            inner.admit(sequel.prelude(), target, work, mode, Sink::Asker(promise), now);
+            sequel
         };
         self.schedule_flush();
         self.schedule_looks();
-        Rest { router: self.clone(), id, ticket }
+        Rest { router: self.clone(), sequel, ticket }
     }
 
     fn schedule_looks(&self) {
@@ -80,6 +80,13 @@ impl Router {
     }
 }
 
+impl Rest {
+    /// The name under which the command is to be sent then, once: by it the leader keeps its place.
+    pub fn sequel(&self) -> UnitId {
+        self.sequel
+    }
+}
+
 impl Future for Rest {
     type Output = Settled;
 
@@ -92,9 +99,7 @@ impl Future for Rest {
 
 impl Drop for Rest {
     fn drop(&mut self) {
-        if let Some(id) = self.id {
-            self.router.forget(id);
-        }
+        self.router.forget(self.sequel.prelude());
     }
 }
 

@@ -1,0 +1,74 @@
+//! Clients that were told of something to take, and whose commands have not been carried out yet.
+
+use super::waiting::Name;
+use crate::actors::group::event::Call;
+use crate::kv::Words;
+use crate::time::MonoMillis;
+use std::collections::BTreeMap;
+
+/// How long what is there is left to those who were told.
+pub(super) const PATIENCE_MILLIS: u64 = 20;
+
+/// See the module's first lines.
+#[derive(Debug, Default)]
+pub(super) struct Told {
+    /// In the order in which they were told, and so of their times.
+    clients: BTreeMap<u64, Client>,
+    last: u64,
+    /// By the names under which their commands will come.
+    numbers: BTreeMap<Name, u64>,
+}
+
+#[derive(Debug)]
+struct Client {
+    /// `None` if its command cannot be known: it may have come.
+    sequel: Option<Name>,
+    words: Words,
+    until: MonoMillis,
+}
+
+impl Told {
+    /// A client is told now; what the driver needs to keep its place.
+    pub(super) fn add(&mut self, (to, unit): Name, words: Words, now: MonoMillis) -> Option<Call> {
+        let until = MonoMillis(now.0 + PATIENCE_MILLIS);
+        let call = unit.sequel().map(|unit| Call { to, unit, words: words.clone(), until });
+        let sequel = call.as_ref().map(|call| (to, call.unit));
+        self.last += 1;
+        // It has asked twice.
+        if let Some(earlier) = sequel.and_then(|name| self.numbers.insert(name, self.last)) {
+            self.clients.remove(&earlier);
+        }
+        self.clients.insert(self.last, Client { sequel, words, until });
+        call
+    }
+
+    /// A unit was carried out: its command, if it was expected.
+    pub(super) fn came(&mut self, name: Name) -> Option<Words> {
+        let number = self.numbers.remove(&name)?;
+        self.clients.remove(&number).map(|client| client.words)
+    }
+
+    /// The commands that are still to come, in their order.
+    pub(super) fn expected(&self) -> impl Iterator<Item = &Words> {
+        self.clients.values().filter(|client| client.sequel.is_some()).map(|client| &client.words)
+    }
+
+    /// When the time of the first is over.
+    pub(super) fn next_end(&self) -> Option<MonoMillis> {
+        self.clients.values().next().map(|client| client.until)
+    }
+
+    /// The commands of those whose time is over, who are forgotten.
+    pub(super) fn take_overdue(&mut self, now: MonoMillis) -> Vec<Words> {
+        let mut overdue = Vec::new();
+        while let Some(first) = self.clients.first_entry().filter(|first| first.get().until <= now)
+        {
+            let client = first.remove();
+            if let Some(name) = client.sequel {
+                self.numbers.remove(&name);
+            }
+            overdue.push(client.words);
+        }
+        overdue
+    }
+}
