@@ -34,9 +34,6 @@ pub(in crate::kv) trait Ground: Nodes {
     /// Counts bytes by which a value has grown, and that the words do not tell of.
     fn grew(&self, bytes: usize);
 
-    /// The feature level by which this is carried out.
-    fn level(&self) -> u32;
-
     /// The key that was opened last has changed: the event, as Redis calls it. That the key is new
     /// or gone need not be said.
     fn notify(&self, class: Class, event: &'static str);

@@ -110,6 +110,7 @@ impl Machine {
     ) {
         let trunk = held.trunk_mut();
         let changed = trunk.take_changed();
+        self.trees.added += trunk.take_added();
         if trunk.id == 0 && !changed.is_empty() && trunk.bytes > 0 {
             trunk.id = self.trees.next();
         }

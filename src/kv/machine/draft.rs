@@ -73,6 +73,10 @@ impl<R: Rows> Nodes for Here<'_, R> {
     fn effort(&self) -> &Effort {
         self.effort
     }
+
+    fn level(&self) -> u32 {
+        self.level
+    }
 }
 
 impl<R: Rows> Ground for Here<'_, R> {
@@ -110,10 +114,6 @@ impl<R: Rows> Ground for Here<'_, R> {
 
     fn grew(&self, bytes: usize) {
         self.grown.set(self.grown.get() + bytes);
-    }
-
-    fn level(&self) -> u32 {
-        self.level
     }
 
     fn notify(&self, class: Class, event: &'static str) {

@@ -137,6 +137,7 @@ impl Machine {
         let (tree, new) = (copy.trunk().id, self.trees.next());
         for (node, value) in self.nodes_of(rows, from, tree)? {
             self.put_part(rows, to, (new, node), Some(value));
+            self.trees.added += 1;
         }
         copy.trunk_mut().id = new;
         let mut value = Vec::with_capacity(copy.row_bytes());

@@ -297,6 +297,7 @@ impl Machine {
             }
         }
         self.clear_desk(rows);
+        self.keep_up(rows)?;
         self.meta.applied = index;
         self.budget = Budget::default();
         Ok(replies)

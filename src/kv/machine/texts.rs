@@ -23,6 +23,7 @@ pub(super) struct Stored<'a, R> {
     layout: Layout,
     home: (Bucket, Epoch),
     effort: &'a Effort,
+    level: u32,
 }
 
 impl<R: Rows> Nodes for Stored<'_, R> {
@@ -32,6 +33,10 @@ impl<R: Rows> Nodes for Stored<'_, R> {
 
     fn effort(&self) -> &Effort {
         self.effort
+    }
+
+    fn level(&self) -> u32 {
+        self.level
     }
 }
 
@@ -50,7 +55,8 @@ impl Machine {
     /// The nodes of a bucket's trees.
     pub(super) fn parts<'a, R: Rows>(&'a self, rows: &'a R, bucket: Bucket) -> Stored<'a, R> {
         let epoch = self.buckets.get(bucket).unwrap_or_default().epoch;
-        Stored { rows, layout: self.layout, home: (bucket, epoch), effort: &self.effort }
+        let (effort, level) = (&self.effort, self.budget.level());
+        Stored { rows, layout: self.layout, home: (bucket, epoch), effort, level }
     }
 
     /// A string as if it were kept whole.

@@ -23,6 +23,8 @@ const LIST: u64 = 0;
 /// Nodes that one entry removes, and one that only moves time on.
 pub(super) const PER_ENTRY: usize = 64;
 pub(super) const PER_TICK: usize = 1_024;
+/// From this feature level on an entry also removes as many as it adds.
+const KEEPING_UP_LEVEL: u32 = 13;
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
@@ -37,6 +39,8 @@ pub(super) struct Trees {
     passed: Passed,
     /// Bytes of nodes that were removed since a tree was last gone whole.
     removed: u64,
+    /// Nodes that the present entry has added to any tree.
+    pub(super) added: usize,
     dirty: bool,
 }
 
@@ -164,6 +168,12 @@ impl Machine {
             self.put_part(rows, bucket, (LIST, tree), Some(Bytes::new()));
             self.trees.litter(bucket);
         }
+    }
+
+    /// An entry ends. Who replaces large collections again and again must not be faster than their removal.
+    pub(super) fn keep_up(&mut self, rows: &mut impl Rows) -> Result<(), DamagedRow> {
+        let added = std::mem::take(&mut self.trees.added);
+        if self.budget.level() < KEEPING_UP_LEVEL { Ok(()) } else { self.tidy(rows, added) }
     }
 
     /// Removes at most so many nodes of trees whose keys are gone.

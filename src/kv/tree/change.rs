@@ -1,7 +1,8 @@
 //! Changes of a tree: down to the leaf, and back up through what that does to the nodes above it.
 
 use super::page::{
-    BEGIN, Cut, INNER, LEAF, Page, Piece, cell, cells, has_several, pieces, put_child, search_cost,
+    BEGIN, Cut, INNER, LEAF, Page, Piece, cell, cells, has_halves, has_several, pieces, put_child,
+    search_cost,
 };
 use super::search::{Seek, child_at, child_of, place};
 use super::{LONE_BYTES_MAX, NODE_BYTES_MAX, NODE_BYTES_MIN, Nodes, Tree, Trunk};
@@ -9,6 +10,10 @@ use crate::controls::{Control, active};
 use crate::effort::Cost;
 use crate::kv::answer::{DamagedRow, Fault};
 use bytes::Bytes;
+
+/// From this feature level on the halves of an inner node have two children at least. With long keys they
+/// had one, and a tree grew by a level with every leaf.
+const PAIRS_LEVEL: u32 = 13;
 
 /// What is done at a place.
 enum Change<'a> {
@@ -235,8 +240,9 @@ impl Work<'_, '_> {
         let mut entries = Vec::new();
         if below.len() <= BEGIN {
             self.trunk.drop(number);
-        } else if below.len() > NODE_BYTES_MAX && has_several(&below) {
-            let mut parts = pieces(&below, self.cut, NODE_BYTES_MAX).into_iter();
+        } else if below.len() > NODE_BYTES_MAX && has_halves(&below, self.least(&below)) {
+            let mut parts =
+                pieces(&below, self.cut, NODE_BYTES_MAX, self.least(&below)).into_iter();
             let first = parts.next().ok_or(DamagedRow("collections"))?;
             put_child(number, first.count, &page[key], &mut entries);
             self.trunk.put(number, Page::Changed(first.bytes));
@@ -252,6 +258,11 @@ impl Work<'_, '_> {
         }
         page.edit().splice(start..end, entries);
         Ok(())
+    }
+
+    /// So many cells each half of this node has at least.
+    fn least(&self, page: &[u8]) -> usize {
+        if page.first() == Some(&INNER) && self.nodes.level() >= PAIRS_LEVEL { 2 } else { 1 }
     }
 
     /// Makes nodes of pieces.
@@ -295,6 +306,7 @@ impl Work<'_, '_> {
 
     /// Makes nodes below a root that is too large, and takes its only child into a root that has one.
     fn plant(&mut self, root: &mut Page) -> Result<(), Fault> {
+        let mut is_stuck = false;
         loop {
             let is_leaf = root.first() == Some(&LEAF);
             if !is_leaf && !has_several(root) {
@@ -309,11 +321,22 @@ impl Work<'_, '_> {
                 }
             }
             let most = if is_leaf { LONE_BYTES_MAX } else { NODE_BYTES_MAX };
-            if root.len() <= most || !has_several(root) {
+            if root.len() <= most {
                 return Ok(());
             }
+            let least = if is_stuck { 2 } else { self.least(root) };
+            if !has_halves(root, least) {
+                return Ok(());
+            }
+            let parts = pieces(root, self.cut, NODE_BYTES_MAX, least);
+            // Below that level: the root above single children would be this one again, for ever.
+            let has_same_keys = !is_leaf && cell(root, BEGIN).is_some_and(|it| it.key.is_empty());
+            if has_same_keys && parts.len() == cells(root, BEGIN).count() {
+                is_stuck = true;
+                continue;
+            }
             let mut above = vec![INNER];
-            self.add(pieces(root, self.cut, NODE_BYTES_MAX).into_iter(), &mut above);
+            self.add(parts.into_iter(), &mut above);
             *root = Page::Changed(above);
         }
     }

@@ -9,7 +9,8 @@
 //! ```
 //! A B+ tree with counts: elements are found by key or by place. A full node is halved; at either edge
 //! only the newest element goes over, so queues have full nodes. A small node joins a neighbour if both
-//! fit one; a root's only child takes its place. An element that is larger than a node stands alone.
+//! fit one; a root's only child takes its place. An element that is larger than a node stands alone;
+//! an inner node with long keys has up to three children, whatever their size.
 
 mod change;
 mod cursor;
@@ -29,7 +30,7 @@ pub(in crate::kv) use page::{number, put_number, put_text, text};
 use search::{Seek, child_of, counted_child_of, place};
 pub(in crate::kv) use trunk::{Nodes, Trunk};
 
-/// A node that is larger is cut, unless it has one element.
+/// A node that is larger is cut, unless it has too few cells.
 const NODE_BYTES_MAX: usize = 1024;
 /// A node that is smaller looks for a neighbour to join.
 const NODE_BYTES_MIN: usize = 256;

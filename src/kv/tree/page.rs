@@ -278,21 +278,26 @@ pub(super) struct Piece {
     pub(super) key: Vec<u8>,
 }
 
-/// Cuts a node into pieces that are no larger than so many bytes, or have one cell.
-pub(super) fn pieces(page: &[u8], cut: Cut, most: usize) -> Vec<Piece> {
+/// Whether it makes two halves of at least so many cells.
+pub(super) fn has_halves(page: &[u8], least: usize) -> bool {
+    cells(page, BEGIN).nth(2 * least - 1).is_some()
+}
+
+/// Cuts a node into pieces that are no larger than so many bytes, or have no halves of `least` cells.
+pub(super) fn pieces(page: &[u8], cut: Cut, most: usize, least: usize) -> Vec<Piece> {
     let ends: Vec<usize> = cells(page, BEGIN).map(|cell| cell.end).collect();
     let mut borders = vec![BEGIN];
     match (cut, ends.as_slice()) {
         (Cut::First, [first, .., last]) => {
             borders.push(*first);
-            halve(&ends[1..], *first, most, &mut borders);
+            halve(&ends[1..], *first, most, least, &mut borders);
             debug_assert_eq!(borders.last(), Some(last));
         }
         (Cut::Last, [rest @ .., last]) if !rest.is_empty() => {
-            halve(rest, BEGIN, most, &mut borders);
+            halve(rest, BEGIN, most, least, &mut borders);
             borders.push(*last);
         }
-        _ => halve(&ends, BEGIN, most, &mut borders),
+        _ => halve(&ends, BEGIN, most, least, &mut borders),
     }
     let piece = |range: &[usize]| {
         let (from, to) = (range[0], range[1]);
@@ -315,16 +320,16 @@ pub(super) fn pieces(page: &[u8], cut: Cut, most: usize) -> Vec<Piece> {
 }
 
 /// Appends the ends of the parts into which these cells are halved until none is too large.
-fn halve(ends: &[usize], from: usize, most: usize, borders: &mut Vec<usize>) {
+fn halve(ends: &[usize], from: usize, most: usize, least: usize, borders: &mut Vec<usize>) {
     let Some(&last) = ends.last() else { return };
-    if last - from < most || ends.len() == 1 {
+    if last - from < most || ends.len() < 2 * least {
         borders.push(last);
         return;
     }
     let middle = from + (last - from) / 2;
-    let left = ends.partition_point(|end| *end <= middle).clamp(1, ends.len() - 1);
-    halve(&ends[..left], from, most, borders);
-    halve(&ends[left..], ends[left - 1], most, borders);
+    let left = ends.partition_point(|end| *end <= middle).clamp(least, ends.len() - least);
+    halve(&ends[..left], from, most, least, borders);
+    halve(&ends[left..], ends[left - 1], most, least, borders);
 }
 
 /// The shortest start of a key that is greater than the one before it.

@@ -6,9 +6,9 @@ use crate::effort::Effort;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
 
-/// Stored nodes.
+/// Stored nodes, and a feature level if it is not the newest.
 #[derive(Default)]
-struct Store(BTreeMap<u64, Bytes>, Effort);
+struct Store(BTreeMap<u64, Bytes>, Effort, Option<u32>);
 
 impl Nodes for Store {
     fn node(&self, _: u64, number: u64) -> Option<Bytes> {
@@ -17,6 +17,10 @@ impl Nodes for Store {
 
     fn effort(&self) -> &Effort {
         &self.1
+    }
+
+    fn level(&self) -> u32 {
+        self.2.unwrap_or(crate::shard::LEVEL_NEWEST)
     }
 }
 
@@ -61,6 +65,15 @@ impl Grown {
         };
         self.reader().walk(from, back, each).unwrap();
         found
+    }
+
+    /// Nodes on the way to the first leaf, with the root.
+    fn depth(&self) -> usize {
+        let below = |page: &&[u8]| {
+            let child = cell(page, BEGIN).filter(|_| page[0] != LEAF)?;
+            Some(&self.store.0[&child.number][..])
+        };
+        std::iter::successors(Some(&self.tree.root[..]), below).count()
     }
 
     /// Nodes are neither too large nor, but for a few, nearly empty.
@@ -209,4 +222,29 @@ fn queues_have_full_nodes_and_leave_nothing() {
     }
     assert_eq!((tree.tree.len(), tree.store.0.len(), tree.trunk.bytes), (0, 0, 0));
     assert!(tree.tree.is_lone());
+}
+
+#[test]
+fn keys_that_begin_alike_for_long_make_a_tree_like_others() {
+    let orders: [fn(u64) -> u64; 3] = [|at| at, |at| 1_000 - at, |at| at * 389 % 1_009];
+    for (level, count) in [(13, 512), (12, 40)] {
+        for (common, order) in [200, 340, 500, 510, 600, 1_020, 5_000]
+            .iter()
+            .flat_map(|common| orders.map(|order| (*common, order)))
+        {
+            let key = |at| [&vec![b'x'; common][..], &order(at).to_be_bytes()].concat();
+            let mut tree = Grown::default();
+            tree.store.2 = Some(level);
+            (0..count).for_each(|at| assert!(!tree.writer().set(&key(at), b"").unwrap()));
+            tree.store();
+            assert!(level < 13 || tree.depth() <= 11, "{} levels of {common}", tree.depth());
+            let found = tree.elements(0, false);
+            assert!(found.is_sorted() && found.len() as u64 == count);
+            // What was made at one level is changed at another.
+            tree.store.2 = Some(25 - level);
+            (0..count).for_each(|at| assert!(tree.writer().remove(&key(at)).unwrap()));
+            tree.store();
+            assert!(tree.store.0.is_empty());
+        }
+    }
 }

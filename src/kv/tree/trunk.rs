@@ -18,6 +18,9 @@ pub(in crate::kv) trait Nodes {
 
     /// Where the work on them counts.
     fn effort(&self) -> &Effort;
+
+    /// The feature level by which that work is done.
+    fn level(&self) -> u32;
 }
 
 /// See the module's first lines.
@@ -31,11 +34,13 @@ pub(in crate::kv) struct Trunk {
     pub(in crate::kv) bytes: u64,
     /// Nodes that differ from their rows.
     changed: Changed,
+    /// So many of them are new.
+    added: usize,
 }
 
 impl Trunk {
     pub(in crate::kv) fn new(id: u64, next: u64, bytes: u64) -> Self {
-        Self { id, next, bytes, changed: Changed::default() }
+        Self { id, next, bytes, ..Self::default() }
     }
 
     pub(in crate::kv) fn write(&self, row: &mut Vec<u8>) {
@@ -79,6 +84,7 @@ impl Trunk {
     pub(super) fn add(&mut self, bytes: Vec<u8>) -> u64 {
         let number = self.next;
         self.next += 1;
+        self.added += 1;
         self.put(number, Page::Changed(bytes));
         number
     }
@@ -91,6 +97,11 @@ impl Trunk {
     /// Whether any node differs from its row.
     pub(in crate::kv) fn is_changed(&self) -> bool {
         !self.changed.is_empty()
+    }
+
+    /// How many nodes were added since this was asked last.
+    pub(in crate::kv) fn take_added(&mut self) -> usize {
+        std::mem::take(&mut self.added)
     }
 
     /// What is to be written.

@@ -1,7 +1,7 @@
 //! Trees whose keys are gone are removed step by step, in a store in which what was removed stays in the way
 //! for a while, as in every one that keeps a log.
 
-use super::{GENERATION, GROUP, START, del, genesis, words};
+use super::{GENERATION, GROUP, Replica, START, del, genesis, words};
 use crate::kv::machine::trees::PER_ENTRY;
 use crate::kv::{Command, EntryBuilder, Machine};
 use crate::limits::BUCKETS;
@@ -77,4 +77,19 @@ fn what_was_removed_is_not_passed_over_again() {
     assert!(forgotten > 660 * 100 * 31, "the space of only {forgotten} bytes is asked back");
     let passed = rows.passed.get();
     assert!(passed < 2 * nodes, "{passed} rows were passed over to remove {nodes} nodes");
+}
+
+#[test]
+fn who_replaces_a_collection_again_and_again_leaves_no_pile() {
+    let push = format!("RPUSH {{k}}a {}", ["0123456789012345678901234567890"; 100].join(" "));
+    for line in ["COPY {k}a {k}b REPLACE", "SORT {k}a BY nosort STORE {k}b"] {
+        let mut replica = Replica::new();
+        let nodes = |replica: &Replica| replica.rows.rows.keys().filter(|row| row[8] == 3).count();
+        (0..100).for_each(|_| drop(replica.run_at(13, &words(&push))));
+        let one = nodes(&replica);
+        assert!(one > 4 * PER_ENTRY);
+        let replace = super::parsed(&Vec::from_iter(line.split(' ')));
+        (0..10).for_each(|_| drop(replica.run_at(13, &replace)));
+        assert!((2 * one - 9..3 * one).contains(&nodes(&replica)), "{line}: {}", nodes(&replica));
+    }
 }
