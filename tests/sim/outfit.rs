@@ -66,6 +66,8 @@ impl Outfit {
             (Self::List, Action::Set(text)) => Command::Together {
                 watched: Vec::new(),
                 commands: vec![
+                    // What is kept of it has to be the same on all replicas.
+                    Command::Watch { keys: vec![key.clone()] },
                     Command::Del { keys: vec![key.clone()] },
                     words("RPUSH", &key, &[text]),
                 ],

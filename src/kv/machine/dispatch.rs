@@ -157,7 +157,7 @@ impl Machine {
         if commands.iter().any(|command| changes_functions(command) || is_whole(command)) {
             self.check_whole()?;
         }
-        if !self.are_unchanged(watched)? {
+        if !self.are_unchanged(rows, watched)? {
             return Ok(Reply::NilArray);
         }
         let left_out = usize::from(active(Control::HalfTransaction) && commands.len() > 1);
@@ -226,7 +226,7 @@ impl Machine {
             }
             Command::Together { watched, commands } if !command.is_write() => {
                 self.runaways.admit(command, self.budget.level())?;
-                if !self.are_unchanged(watched)? {
+                if !self.are_unchanged(rows, watched)? {
                     return Ok(Reply::NilArray);
                 }
                 let replies = self.read_each(rows, commands, now);

@@ -9,7 +9,7 @@
 //!        "session" │ client u64 BE                          →  one client's replies
 //!        "due" │ deadline u64 BE │ bucket … key as in data  →  nothing: the index of deadlines
 //!        "moves"                                            →  what is remembered of moves
-//!        "watch" │ data row                                 →  since when it is watched, and changed last
+//!        "watch" │ data row, as in generation 1             →  since when it is watched, and changed last
 //!        "trees"                                            →  the last tree; buckets with some to be removed
 //!        "functions"                                        →  all libraries of functions
 //! marks  see `marks`
@@ -22,7 +22,9 @@
 use super::fault::DamagedRow;
 use crate::ids::{Bucket, Epoch, GroupId};
 use crate::kv::keys::{Collection, Head};
-use crate::rows::{Glance, RowGeneration, bucket_prefix, meta_key, parts_prefix, prefix_end};
+use crate::rows::{
+    Glance, RowGeneration, bucket_prefix, generation_prefix, meta_key, parts_prefix, prefix_end,
+};
 use crate::time::UnixMillis;
 use bytes::{BufMut, Bytes};
 
@@ -33,8 +35,10 @@ pub(super) struct Layout {
     pub(super) generation: RowGeneration,
 }
 
-/// Bytes before the bucket in a data row's key: group, generation, space.
-const BEFORE_BUCKET: usize = 9;
+/// Bytes of group and generation, with which every key begins.
+pub(super) const PREFIX_BYTES: usize = 8;
+/// Bytes before the bucket in a data row's key: these and the space.
+const BEFORE_BUCKET: usize = PREFIX_BYTES + 1;
 /// Bytes before the hash.
 const BEFORE_HASH: usize = BEFORE_BUCKET + 6;
 /// Bytes before the user's key.
@@ -47,6 +51,13 @@ const HAS_DEADLINE: u8 = 1;
 const IS_COLLECTION: u8 = 2;
 
 impl Layout {
+    /// The key of a row, by what stands behind group and generation.
+    pub(super) fn row(self, rest: &[u8]) -> Vec<u8> {
+        let mut row = generation_prefix(self.group, self.generation);
+        row.extend_from_slice(rest);
+        row
+    }
+
     /// The key of a data row.
     pub(super) fn data(self, bucket: Bucket, epoch: Epoch, hash: u64, key: &[u8]) -> Vec<u8> {
         let mut row = self.place(bucket, epoch, hash);
@@ -135,6 +146,12 @@ pub(super) fn due_place(row: &[u8]) -> Result<(Bucket, Epoch, u64, &[u8]), Damag
     let epoch = Epoch(number(4)? as u32);
     let hash = number(HASH_BYTES)?;
     Ok((bucket, epoch, hash, rest))
+}
+
+/// The bucket and the epoch of a data row, by what stands behind group and generation.
+pub(super) fn data_home(rest: &[u8]) -> Option<(Bucket, Epoch)> {
+    let (bucket, rest) = rest.get(BEFORE_BUCKET - PREFIX_BYTES..)?.split_first_chunk()?;
+    Some((Bucket(u16::from_be_bytes(*bucket)), Epoch(u32::from_be_bytes(*rest.first_chunk()?))))
 }
 
 /// The hash in a data row's key.

@@ -19,6 +19,8 @@ const NAME: &[u8] = b"script";
 /// Scripts that are known at a time, and bytes of their texts.
 const KNOWN_MAX: usize = 1_000;
 const KNOWN_BYTES_MAX: usize = 16 * SCRIPT_BYTES_MAX;
+/// From this feature level on a script does not make room for itself, and to load it again is a use.
+const NEWCOMER_LEVEL: u32 = 13;
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
@@ -87,7 +89,7 @@ impl Scripts {
         self.row.last_key_value().map_or(0, |(place, _)| place + 1)
     }
 
-    fn learn(&mut self, name: Digest, text: &Bytes) {
+    fn learn(&mut self, name: Digest, text: &Bytes, level: u32) {
         self.insert(name, self.end(), false, text.clone());
         self.dirty.insert(name);
         while (self.known.len() > KNOWN_MAX || self.bytes > KNOWN_BYTES_MAX)
@@ -97,7 +99,7 @@ impl Scripts {
             self.dirty.insert(first);
             match self.known.get_mut(&first) {
                 // It has been of use: it goes to the end of the row.
-                Some(known) if known.was_used => {
+                Some(known) if known.was_used || (first == name && level >= NEWCOMER_LEVEL) => {
                     (known.was_used, known.place) = (false, end);
                     self.row.insert(end, first);
                 }
@@ -114,15 +116,19 @@ impl Scripts {
             if Digest::of(text) != eval.name {
                 return Err(ReplyError::err("the script has another name"));
             }
-            self.learn(eval.name, text);
+            self.learn(eval.name, text, level);
             return Ok(prepared);
         }
-        let known = self.known.get_mut(&eval.name).expect("just seen");
-        if !known.was_used {
-            known.was_used = true;
-            self.dirty.insert(eval.name);
+        self.used(eval.name).prepared()
+    }
+
+    /// One that is known has been of use.
+    fn used(&mut self, name: Digest) -> &Known {
+        let known = self.known.get_mut(&name).expect("it is known");
+        if !std::mem::replace(&mut known.was_used, true) {
+            self.dirty.insert(name);
         }
-        known.prepared()
+        known
     }
 
     pub(super) fn find(&self, eval: &Eval, level: u32) -> Result<Prepared, ReplyError> {
@@ -158,12 +164,15 @@ impl Machine {
         match command {
             ScriptCommand::Load(text) => {
                 // Some clients load their scripts with every connection, or pipeline.
-                let name = Digest::of(text);
+                let (name, level) = (Digest::of(text), self.budget.level());
                 if let Some(known) = self.scripts.known.get(&name) {
                     known.prepared()?;
+                    if level >= NEWCOMER_LEVEL {
+                        self.scripts.used(name);
+                    }
                 } else {
-                    Prepared::new(text, grammar_of(self.budget.level()))?;
-                    self.scripts.learn(name, text);
+                    Prepared::new(text, grammar_of(level))?;
+                    self.scripts.learn(name, text, level);
                 }
                 Ok(Reply::text(name.to_string()))
             }
@@ -213,5 +222,10 @@ mod tests {
         assert_eq!(scripts.take(&eval(1, false), LEVEL_NEWEST).unwrap_err().code, "NOSCRIPT");
         let bytes: usize = scripts.known.values().map(|known| known.text.len()).sum();
         assert_eq!((scripts.bytes, scripts.row.len()), (bytes, KNOWN_MAX));
+        // As clients do who load a script and then call it by its name.
+        for number in 2 * KNOWN_MAX..4 * KNOWN_MAX {
+            scripts.learn(Digest::of(&text(number)), &text(number), LEVEL_NEWEST);
+            scripts.take(&eval(number, false), LEVEL_NEWEST).unwrap();
+        }
     }
 }

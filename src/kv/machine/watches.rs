@@ -5,12 +5,13 @@
 //! along: what is not known counts as changed, and the client tries again.
 
 use super::fault::{Answer, DamagedRow, Fault, OpenError};
-use super::layout::{Layout, data_key};
+use super::layout::{Held, Layout, PREFIX_BYTES, data_home, data_key};
 use super::state::Machine;
 use crate::codec;
 use crate::database::split;
+use crate::effort::Cost;
 use crate::kv::reply::Reply;
-use crate::rows::Rows;
+use crate::rows::{RowGeneration, Rows};
 use crate::time::UnixMillis;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -23,6 +24,8 @@ const WATCHED_BYTES_MAX: usize = 32 * 1024 * 1024;
 const MOMENT_BITS: u32 = 16;
 /// From this feature level on a flush changes no watch of a forgotten row.
 const LIVING_LEVEL: u32 = 12;
+/// From this one on a flush pays for the watches that it looks at, and a key has changed as soon as its time is over.
+const DUE_LEVEL: u32 = 13;
 
 /// See the module's first lines. Moments are counted: each watch and each change is a later one.
 #[derive(Debug, Default)]
@@ -31,12 +34,24 @@ pub(super) struct Watches {
     /// The next moment is not earlier: where a key moves, later moments are greater ones as well. 0 in entries of
     /// older clusters, in which a key that is watched for the first time counts as never changed.
     floor: u64,
-    /// By data row: since when it is watched, and when it changed last.
+    /// By place: since when it is watched, and when it changed last.
     rows: BTreeMap<Vec<u8>, (u64, u64)>,
     by_age: BTreeMap<u64, Vec<u8>>,
     /// Of all names.
     bytes: usize,
     dirty: BTreeSet<Vec<u8>>,
+    /// Rows that name another generation, as earlier builds wrote them behind a snapshot.
+    stale: Vec<Vec<u8>>,
+}
+
+/// A data row without its group and its generation, which differs between replicas.
+fn place(row: &[u8]) -> &[u8] {
+    row.get(PREFIX_BYTES..).unwrap_or_default()
+}
+
+/// The row in which the watch of a place is stored: the same on all replicas.
+fn stored(layout: Layout, place: &[u8]) -> Vec<u8> {
+    layout.meta(NAME, &Layout { generation: RowGeneration(1), ..layout }.row(place))
 }
 
 impl Watches {
@@ -44,26 +59,34 @@ impl Watches {
         let (mut watches, mut trouble) = (Self::default(), None);
         let (from, to) = layout.meta_range(NAME);
         rows.range(&from, &to, &mut |row, value| {
+            let place = place(&row[from.len()..]);
+            if row != stored(layout, place) {
+                watches.stale.push(row.to_vec());
+                watches.dirty.insert(place.to_vec());
+            }
             match codec::decode::<(u64, u64)>(value) {
                 Ok((since, changed)) => {
-                    let row = row[from.len()..].to_vec();
-                    watches.now = watches.now.max(since).max(changed);
-                    watches.bytes += row.len();
-                    watches.by_age.insert(since, row.clone());
-                    watches.rows.insert(row, (since, changed));
+                    let known = watches.rows.entry(place.to_vec()).or_default();
+                    *known = (since.max(known.0), changed.max(known.1));
                 }
                 Err(error) => trouble = Some(OpenError::Row { row: "watch", error }),
             }
             trouble.is_none()
         });
+        for (place, (since, changed)) in &watches.rows {
+            watches.now = watches.now.max(*since).max(*changed);
+            watches.bytes += PREFIX_BYTES + place.len();
+            watches.by_age.insert(*since, place.clone());
+        }
         trouble.map_or(Ok(watches), Err)
     }
 
     /// Writes the rows that changed.
     pub(super) fn flush(&mut self, layout: Layout, rows: &mut impl Rows) {
-        for row in std::mem::take(&mut self.dirty) {
-            let name = layout.meta(NAME, &row);
-            match self.rows.get(&row) {
+        self.stale.drain(..).for_each(|row| rows.delete(row));
+        for place in std::mem::take(&mut self.dirty) {
+            let name = stored(layout, &place);
+            match self.rows.get(&place) {
                 Some(moments) => rows.put(name, Bytes::from(codec::encode(moments))),
                 None => rows.delete(name),
             }
@@ -80,9 +103,10 @@ impl Watches {
         self.now
     }
 
-    fn watch(&mut self, row: Vec<u8>) {
+    fn watch(&mut self, row: &[u8]) {
+        let place = place(row);
         self.pass();
-        let changed = match self.rows.get(&row) {
+        let changed = match self.rows.get(place) {
             Some((since, changed)) => {
                 self.by_age.remove(since);
                 *changed
@@ -93,13 +117,13 @@ impl Watches {
                 if self.floor > 0 { self.now } else { 0 }
             }
         };
-        self.by_age.insert(self.now, row.clone());
-        self.dirty.insert(row.clone());
-        self.rows.insert(row, (self.now, changed));
+        self.by_age.insert(self.now, place.to_vec());
+        self.dirty.insert(place.to_vec());
+        self.rows.insert(place.to_vec(), (self.now, changed));
         while (self.rows.len() > WATCHED_MAX || self.bytes > WATCHED_BYTES_MAX)
             && let Some((_, oldest)) = self.by_age.pop_first()
         {
-            self.bytes -= oldest.len();
+            self.bytes -= PREFIX_BYTES + oldest.len();
             self.rows.remove(&oldest);
             self.dirty.insert(oldest);
         }
@@ -110,20 +134,16 @@ impl Watches {
         if self.rows.is_empty() {
             return;
         }
-        if self.rows.contains_key(row) {
+        let place = place(row);
+        if self.rows.contains_key(place) {
             let now = self.pass();
-            self.rows.entry(row.to_vec()).and_modify(|(_, changed)| *changed = now);
-            self.dirty.insert(row.to_vec());
+            self.rows.entry(place.to_vec()).and_modify(|(_, changed)| *changed = now);
+            self.dirty.insert(place.to_vec());
         }
     }
 
     fn is_unchanged(&self, row: &[u8], since: u64) -> bool {
-        self.rows.get(row).is_some_and(|(_, changed)| *changed <= since)
-    }
-
-    /// All rows that are watched.
-    pub(super) fn all(&self) -> Vec<Vec<u8>> {
-        self.rows.keys().cloned().collect()
+        self.rows.get(place(row)).is_some_and(|(_, changed)| *changed <= since)
     }
 }
 
@@ -133,31 +153,58 @@ impl Machine {
         self.check_keys(keys)?;
         for key in keys {
             let (_, _, row) = self.row_of(key)?;
-            self.watches.watch(row);
+            self.watches.watch(&row);
         }
         Ok(Reply::Integer(i64::try_from(self.watches.now).map_err(|_| DamagedRow("watches"))?))
     }
 
     /// Whether none of these keys has changed since the moment that stands beside it.
-    pub(super) fn are_unchanged(&self, watched: &[(Bytes, u64)]) -> Result<bool, Fault> {
+    pub(super) fn are_unchanged(
+        &self,
+        rows: &impl Rows,
+        watched: &[(Bytes, u64)],
+    ) -> Result<bool, Fault> {
         for (key, since) in watched {
             let (_, _, row) = self.row_of(key)?;
-            if !self.watches.is_unchanged(&row, *since) {
+            if !self.watches.is_unchanged(&row, *since) || self.has_expired(rows, &row, *since)? {
                 return Ok(false);
             }
         }
         Ok(true)
     }
 
+    /// Whether the time of a key has come since that moment, or that of a field, and the sweep has not.
+    fn has_expired(&self, rows: &impl Rows, row: &[u8], since: u64) -> Result<bool, DamagedRow> {
+        let time = self.meta.time;
+        if self.budget.level() < DUE_LEVEL {
+            return Ok(false);
+        }
+        let Some(held) = rows.look(row, Held::read).transpose()? else { return Ok(false) };
+        let was_there = held.is_live(UnixMillis(since >> MOMENT_BITS));
+        Ok(was_there && held.due().is_some_and(|due| due <= time))
+    }
+
     /// All keys of a database, or of all, are about to be forgotten: those that are there change.
     pub(super) fn change_watched(&mut self, rows: &impl Rows, database: Option<u8>) {
+        let level = self.budget.level();
+        // Whether a row of a forgotten epoch is still there differs between replicas.
+        let may_be_there = |place: &&Vec<u8>| {
+            let is_living = |(bucket, epoch)| {
+                self.buckets
+                    .served(bucket)
+                    .is_ok_and(|state| state.epoch == epoch && state.keys > 0)
+            };
+            level < LIVING_LEVEL || data_home(place).is_some_and(is_living)
+        };
+        let places = self.watches.rows.keys().filter(may_be_there);
+        let watched = Vec::from_iter(places.map(|place| self.layout.row(place)));
+        if level >= DUE_LEVEL {
+            self.effort.spend(Cost::Buckets(self.watches.rows.len()));
+            watched.iter().for_each(|row| self.effort.spend(Cost::Row(row.len())));
+        }
         let is_in = |row: &[u8]| data_key(row).is_ok_and(|key| Some(split(key).0) == database);
-        for row in self.watches.all() {
-            // Whether a row of a forgotten epoch is still there differs between replicas.
-            let living = data_key(&row).ok().and_then(|key| self.row_of(key).ok());
-            let is_living = living.is_some_and(|(_, _, living)| living == row);
-            let counts = is_living || self.budget.level() < LIVING_LEVEL;
-            if counts && (database.is_none() || is_in(&row)) && rows.get(&row).is_some() {
+        for row in watched {
+            if (database.is_none() || is_in(&row)) && rows.get(&row).is_some() {
                 self.watches.changed(&row);
             }
         }
@@ -171,16 +218,15 @@ mod tests {
     #[test]
     fn the_oldest_are_forgotten_when_there_are_too_many_or_they_are_too_long() {
         let mut watches = Watches::default();
-        for at in 0..=WATCHED_MAX as u64 {
-            watches.watch(at.to_be_bytes().to_vec());
-        }
-        let is_known =
-            |watches: &Watches, at: u64| watches.is_unchanged(&at.to_be_bytes(), u64::MAX);
+        let row = |at: u64| u128::from(at).to_be_bytes();
+        (0..=WATCHED_MAX as u64).for_each(|at| watches.watch(&row(at)));
+        let is_known = |watches: &Watches, at: u64| watches.is_unchanged(&row(at), u64::MAX);
         assert!(!is_known(&watches, 0) && is_known(&watches, 1));
         for letter in 0..40 {
-            watches.watch(vec![letter; 1024 * 1024]);
+            watches.watch(&vec![letter; 1024 * 1024]);
         }
         assert!(watches.bytes <= WATCHED_BYTES_MAX && !is_known(&watches, WATCHED_MAX as u64));
-        assert_eq!(watches.bytes, watches.all().iter().map(Vec::len).sum::<usize>());
+        let bytes = watches.rows.keys().map(|place| PREFIX_BYTES + place.len());
+        assert_eq!(watches.bytes, bytes.sum::<usize>());
     }
 }
