@@ -2,6 +2,7 @@
 
 use super::arguments::{count, integer, is, places, syntax};
 use super::scores::{SCORE_BYTES, Scored, Scores, order, scored, shown};
+use super::walk::COUNTED_LEVEL;
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
 use crate::kv::flow::Shape;
@@ -12,6 +13,8 @@ use bytes::Bytes;
 
 /// From this feature level on names are also found among members of different scores.
 const ANY_SCORES_LEVEL: u32 = 8;
+/// Members that are removed at a time.
+const REMOVED_MAX: u64 = 4_096;
 
 /// What a range goes by.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -253,12 +256,17 @@ pub(super) fn zrangestore(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         return syntax();
     }
     let (entry, ground) = keys.open(&words[2])?;
-    let mut found = Vec::new();
+    let most = if ground.level() >= COUNTED_LEVEL { ground.room() } else { usize::MAX };
+    let (mut found, mut bytes) = (Vec::new(), 0);
     if let Some(scores) = Scores::find(entry, ground)? {
         range.read(&scores, &mut |one| {
+            bytes += SCORE_BYTES + one.0.len();
             found.push(one);
-            true
+            bytes <= most
         })?;
+    }
+    if bytes > most {
+        return Err(ReplyError::reply_too_large().into());
     }
     store(keys, &words[1], found, "zrangestore")
 }
@@ -305,12 +313,18 @@ fn remove(keys: &mut dyn Keys, words: &[Bytes], by: By, event: &'static str) -> 
     let range = between(words, by)?;
     let (entry, ground) = keys.open(&words[1])?;
     let Some(mut scores) = Scores::find(entry, ground)? else { return Ok(Reply::Integer(0)) };
-    let (from, left) = range.places(&scores)?;
-    if left > 0 {
-        scores.take(from, left)?;
-        ground.notify(Class::SortedSet, event);
+    let (from, all) = range.places(&scores)?;
+    if ground.level() < COUNTED_LEVEL && all > 0 {
+        scores.take(from, all)?;
+    } else if all == scores.held.len() {
+        entry.replace(None);
+    } else {
+        for done in (0..all).step_by(REMOVED_MAX as usize) {
+            scores.take(from, REMOVED_MAX.min(all - done))?;
+        }
     }
-    Ok(count(left))
+    ground.notify_of(all, Class::SortedSet, event);
+    Ok(count(all))
 }
 
 pub(super) fn zremrangebyrank(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {

@@ -162,13 +162,14 @@ fn spop(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         return Ok(if wanted.is_some() { Reply::Set(Vec::new()) } else { Reply::Nil });
     };
     let length = set.len();
-    let places = drawn(&mut chance, wanted.unwrap_or(1).min(length), length);
+    let popped = wanted.unwrap_or(1).min(length);
     // About as large as others are.
-    let bytes = set.bytes() / length.max(1) * places.len() as u64;
+    let bytes = set.bytes() / length.max(1) * popped;
     let bytes = if ground.level() >= 4 { bytes } else { set.bytes() };
-    if places.len() > 1 && bytes > ground.room() as u64 {
+    if popped > 1 && bytes > ground.room() as u64 {
         return Err(ReplyError::reply_too_large().into());
     }
+    let places = drawn(&mut chance, popped, length);
     let (mut set, mut taken) = (set.writer(ground), Vec::with_capacity(places.len()));
     // From the end, so that those before keep their places.
     for place in places.into_iter().rev() {

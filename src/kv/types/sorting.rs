@@ -3,7 +3,7 @@
 use super::arguments::{HASH_BYTES, count, hashed, integer, is, syntax};
 use super::passes::Passes;
 use super::scores::SCORE_BYTES;
-use super::walk::THRIFTY_LEVEL;
+use super::walk::{COUNTED_LEVEL, THRIFTY_LEVEL};
 use crate::database::{split, stored};
 use crate::effort::Cost;
 use crate::kv::answer::{Answer, Fault};
@@ -23,6 +23,8 @@ const TARGET: KeySpec = KeySpec::next_to("STORE", 2, &["OW", "update"]);
 const STRICT_LEVEL: u32 = 7;
 /// A long reply takes elements of about so many bytes at a time into the hand.
 const SOME_BYTES: usize = 64 * 1024;
+/// What an element counts besides its bytes: as in a reply.
+const ELEMENT_BYTES: usize = 16;
 const CATEGORIES: u32 = category::SET | category::SORTED_SET | category::LIST | category::DANGEROUS;
 
 #[rustfmt::skip]
@@ -183,7 +185,9 @@ fn sort(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         return flow(keys, &words[1], &request, room, only_counts);
     }
     let Elements { kind, mut elements, is_window } = elements(keys, &words[1], &request)?;
-    let is_strict = keys.open(&words[1])?.1.level() >= STRICT_LEVEL;
+    let level = keys.open(&words[1])?.1.level();
+    let (is_strict, each) =
+        (level >= STRICT_LEVEL, if level >= COUNTED_LEVEL { ELEMENT_BYTES } else { 0 });
     // Only the key behind the first STORE was routed, checked for rights and put into its database.
     let announced = TARGET.positions(words).next().map(|at| &words[at]);
     if is_strict && request.store.is_some() && request.store != announced {
@@ -205,7 +209,7 @@ fn sort(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         } else {
             for pattern in &request.get {
                 let value = looked_up(keys, pattern, &element, home)?;
-                bytes += value.as_ref().map_or(0, Bytes::len);
+                bytes += each + value.as_ref().map_or(0, Bytes::len);
                 found.push(value);
                 if is_strict && bytes > most_bytes {
                     break;
@@ -356,10 +360,11 @@ fn read(
 ) -> Result<(Vec<Bytes>, usize), Fault> {
     let first = if back { held.len().checked_sub(from as u64 + 1) } else { Some(from as u64) };
     let (mut elements, mut bytes) = (Vec::new(), 0);
+    // Before that as in a node, where each takes two lengths at least.
+    let each = if ground.level() >= COUNTED_LEVEL { ELEMENT_BYTES } else { 2 };
     if let Some(first) = first.filter(|_| most > 0) {
         held.reader(ground).walk(first, back, &mut |element| {
-            // As in a node, each takes two lengths at least.
-            bytes += element.key.len() + element.value.len() + 2;
+            bytes += element.key.len() + element.value.len() + each;
             elements.push(match held.kind() {
                 Kind::Set => element.key_from(HASH_BYTES),
                 Kind::SortedSet => element.key_from(SCORE_BYTES),

@@ -13,6 +13,9 @@ const BOUNDED_LEVEL: u32 = 5;
 pub(super) const THRIFTY_LEVEL: u32 = 10;
 /// The same for intersections, and for unions of sorted sets: they go through sets side by side.
 pub(super) const MERGING_LEVEL: u32 = 11;
+/// The first at which SORT counts each element, however short, and ranges that are stored or removed are not in
+/// memory at any size.
+pub(super) const COUNTED_LEVEL: u32 = 13;
 /// A set that is more than so many times as large as another is asked for the members of that. To ask for one
 /// takes about as long as to pass over so many.
 pub(super) const WALKED_TIMES: u64 = 8;

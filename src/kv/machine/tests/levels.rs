@@ -238,3 +238,36 @@ fn a_stream_that_is_named_twice_delivers_each_entry_once() {
         assert_eq!((shares.len(), shares[0] == shares[1]), (wanted, level == 11));
     }
 }
+
+#[test]
+fn what_is_sorted_or_stored_is_bounded_however_it_is_made() {
+    let mut replica = Replica::new();
+    replica.run(words(&format!("RPUSH list {}", ["1"; 2_100].join(" "))));
+    let sort = format!("SORT list {} STORE to", ["GET none"; 2_100].join(" "));
+    let sort = parsed(&Vec::from_iter(sort.split(' ')));
+    assert!(error(&replica.run_at(13, &sort)).contains("too large"));
+
+    replica.machine.meta.value_bytes_max = 1 << 20;
+    for number in 0..70 {
+        let member = format!("{number}{}", "m".repeat(1_000_000));
+        replica.run_at(13, &parsed(&["ZADD", "z", "1", &member]));
+    }
+    assert!(error(&replica.run_at(13, &words("ZRANGESTORE to z 0 -1"))).contains("too large"));
+    assert_eq!(replica.run_at(13, &words("ZRANGESTORE to z 0 2")), Reply::Integer(3));
+}
+
+#[test]
+fn large_ranges_are_removed_alike_in_portions() {
+    for level in [12, 13] {
+        let mut replica = Replica::new();
+        let members = Vec::from_iter((0..10_000).map(|number| format!("{number} m{number}")));
+        replica.run_at(level, &words(&format!("ZADD z {}", members.join(" "))));
+        let mut run = |line| replica.run_at(level, &words(line));
+        assert_eq!(run("ZREMRANGEBYSCORE z 1 9000"), Reply::Integer(9_000));
+        assert_eq!(run("ZRANGE z 0 1"), Reply::Array(vec![bulk("m0"), bulk("m9001")]));
+        assert_eq!(run("ZREMRANGEBYRANK z 0 -1"), Reply::Integer(1_000));
+        assert_eq!(run("ZCARD z"), Reply::Integer(0));
+        replica.tick(1);
+        replica.check_parts();
+    }
+}
