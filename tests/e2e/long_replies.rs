@@ -8,6 +8,7 @@ use crate::nodes::NODES;
 use crate::outside::{Redis, text};
 use crate::reply::Reply;
 use crate::resp::{Client, request};
+use crate::stop::Stop;
 
 /// With so many elements of [`element`] a collection is larger than one answer may be.
 const ELEMENTS: usize = 70;
@@ -59,6 +60,27 @@ fn what_is_too_large_for_one_answer_comes_as_from_redis() {
     let replies = pipeline(ours, &["ZRANGE sorted 0 -1", "DEL sorted"]);
     let refusal = format!("{:.200}", replies[0].to_string());
     assert!(refusal.contains("writes follow"), "it would have seen the DEL: {refusal}");
+}
+
+#[test]
+fn reads_behind_a_long_one_see_no_less_than_it() {
+    let cluster = Cluster::start_plain(gate::half());
+    let (mut writer, mut reader) = (cluster.client(1), cluster.client(2));
+    (0..2).for_each(|number| drop(writer.command(&["RPUSH", "list", &element(number)])));
+    let stop = Stop::new();
+    thread::scope(|scope| {
+        let _stops = stop.at_end();
+        scope.spawn(|| {
+            while !stop.told() {
+                writer.line("RPUSH list x");
+            }
+        });
+        for _ in 0..20 {
+            let replies = pipeline(&mut reader, &["LRANGE list 0 -1", "LLEN list"]);
+            let seen = replies[0].items().len() as i64;
+            assert!(matches!(replies[1], Reply::Integer(later) if later >= seen), "{seen} before");
+        }
+    });
 }
 
 #[test]

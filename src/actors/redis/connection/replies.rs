@@ -42,9 +42,16 @@ impl Connection {
         let last_write =
             is_any_too_large.then(|| batch.pending.iter().rposition(changes)).flatten();
         let is_alone = batch.pending.len() == 1;
+        // Nor may the reads behind it see less than it has.
+        let mut is_behind = false;
         for (place, (mut reply, pending)) in
             replies.into_iter().zip(batch.pending.drain(..)).enumerate()
         {
+            let is_stale = is_behind && !reply.is_too_large() && last_write < Some(place);
+            is_behind |= reply.is_too_large();
+            if is_stale && let Some(command) = self.read_of(&pending) {
+                reply = Box::pin(self.alone(Instant::now(), command, output)).await?;
+            }
             let words = long.next_if(|(at, _)| *at == place).map(|(_, words)| words);
             let mut words = words.filter(|_| reply.is_too_large());
             if words.is_none() && reply.is_too_large() && last_write <= Some(place) {
@@ -109,6 +116,15 @@ impl Connection {
     /// By which words the reply to a command can be told at any size.
     fn long_read(&self, arguments: &[Bytes]) -> Option<Words> {
         self.command_of(arguments)?.as_long_read(self.caller.router.level())
+    }
+
+    /// The read of keys that a client waits for.
+    fn read_of(&self, pending: &Pending) -> Option<Command> {
+        let was_sent = pending.is_shown && !pending.is_queued && !pending.is_rejected;
+        let command = self.command_of(&pending.request.arguments).filter(|_| was_sent)?;
+        let waits = matches!(&command, Command::Words(words) if words.patience().is_some());
+        // A script may publish.
+        Some(command).filter(|command| pending.only_reads() && !waits && !command.has_script())
     }
 
     fn command_of(&self, arguments: &[Bytes]) -> Option<Command> {
