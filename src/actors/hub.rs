@@ -74,11 +74,8 @@ impl Ear {
     pub(crate) fn hear(&self, heard: Heard) {
         let mut inbox = self.inbox();
         inbox.bytes += heard.bytes();
-        if inbox.bytes <= BEHIND_BYTES {
-            inbox.behind = None;
-        }
-        let since = *inbox.behind.get_or_insert_with(Instant::now);
-        let is_slow = inbox.bytes > BEHIND_BYTES && since.elapsed() > BEHIND_FOR;
+        let is_slow = inbox.bytes > BEHIND_BYTES
+            && inbox.behind.get_or_insert_with(Instant::now).elapsed() > BEHIND_FOR;
         if is_slow || inbox.bytes > BEHIND_BYTES_MAX {
             inbox.is_full = true;
             inbox.heard.clear();
@@ -106,6 +103,9 @@ impl Ear {
         let next = inbox.heard.pop_front();
         if let Some(heard) = &next {
             inbox.bytes -= heard.bytes();
+        }
+        if inbox.bytes <= BEHIND_BYTES {
+            inbox.behind = None;
         }
         Ok(next)
     }

@@ -61,7 +61,8 @@ fn tell_calls(shared: &Shared, group: GroupId, index: Index, calls: Calls) {
     }
 }
 
-fn publish(shared: &Shared, news: Vec<News>) {
+/// Brings messages to the listeners of all nodes.
+pub(super) fn publish(shared: &Shared, news: Vec<News>) {
     for news in frames_of(news, |one| one.channel.len() + one.payload.len() + 16) {
         let message = PeerMessage::Ports(0, PortMessage::Events(news.clone()));
         for peer in shared.peers.connected() {

@@ -108,6 +108,12 @@ impl Peers {
         peers.values().map(|handle| handle.queued_bytes(lane) as u64).sum()
     }
 
+    /// The peers to which more than half of the control lane is taken.
+    pub fn crowded(&self) -> Vec<NodeId> {
+        let peers = self.handles.read().expect("no panic while held");
+        peers.iter().filter(|(_, it)| it.is_crowded(Lane::Control)).map(|(peer, _)| *peer).collect()
+    }
+
     /// Queues a frame. Never waits.
     ///
     /// # Errors

@@ -1,9 +1,11 @@
 //! Questions about listeners that go round all nodes, and messages, which are such.
 
+use crate::actors::notices;
 use crate::actors::shared::Shared;
 use crate::ids::NodeId;
 use crate::kv::{News, Question};
 use crate::net::message::{PUBSUB_PROTOCOL, PeerMessage, PortMessage, Tally};
+use crate::shard::SETTINGS_LEVEL;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,8 +13,10 @@ use tokio::sync::mpsc;
 
 /// How long other nodes are waited for. One that is silent is not waited for again until it is heard.
 const PATIENCE: Duration = Duration::from_millis(100);
-/// The same for a [`PortMessage`]: longer than it takes to find that a node is lost.
+/// The same for a [`PortMessage`], and for room on the way: longer than it takes to find that a node is lost.
 const PORTS_PATIENCE: Duration = Duration::from_secs(2);
+/// Between two looks for room.
+const LOOK: Duration = Duration::from_millis(1);
 
 /// A question on its way through the nodes.
 pub(crate) struct Round {
@@ -30,6 +34,16 @@ impl Round {
     pub(crate) fn begin(shared: &Arc<Shared>, question: Question) -> Self {
         let own = shared.hub.answer(&question);
         Self::of(shared, Some(own), PATIENCE, |number| PeerMessage::Ask(number, question))
+    }
+
+    /// Sends a client's message. Publishers that are faster than a link wait, and leave half of it to others.
+    pub(crate) async fn publish(shared: &Arc<Shared>, news: News) -> Self {
+        let is_crowded = || shared.peers.crowded().iter().any(|it| !shared.health().is_lost(*it));
+        let began = tokio::time::Instant::now();
+        while is_crowded() && began.elapsed() < PORTS_PATIENCE {
+            tokio::time::sleep(LOOK).await;
+        }
+        Self::begin(shared, Question::Publish(news))
     }
 
     /// Asks the other nodes something that is worth waiting longer for.
@@ -56,6 +70,10 @@ impl Round {
 
     /// Sends messages on their way; who hears them, nobody asks.
     pub(crate) fn send(shared: &Arc<Shared>, news: Vec<News>) {
+        if shared.routing().is_some_and(|it| it.table().feature_level >= SETTINGS_LEVEL) {
+            // Together: a script may have more than a lane has places.
+            return notices::publish(shared, news);
+        }
         news.into_iter().for_each(|one| drop(Self::begin(shared, Question::Publish(one))));
     }
 

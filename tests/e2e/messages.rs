@@ -1,9 +1,11 @@
 //! Publish and subscribe over all nodes.
 
 use crate::cluster::Cluster;
+use crate::gate;
 use crate::nodes::NODES;
 use crate::reply::Reply;
 use crate::resp::Client;
+use crate::talk::{self, says};
 
 /// The texts of the next thing that a client gets.
 fn next(client: &mut Client) -> Vec<String> {
@@ -59,6 +61,44 @@ fn a_listener_of_the_newer_protocol_goes_on_with_commands() {
     assert_eq!(client.line("DEL messages:none"), Reply::Integer(0));
     assert_eq!(cluster.client(3).line("SPUBLISH shard:news x"), Reply::Integer(1));
     assert!(is(&next(&mut client), &["smessage", "shard:news", "x"]));
+}
+
+#[test]
+fn a_burst_of_messages_is_heard_whole_at_another_node() {
+    // More than there are places on the way.
+    const MESSAGES: usize = 40_000;
+    let cluster = Cluster::start_plain(gate::half());
+    let mut listener = cluster.client(2);
+    listener.line("SUBSCRIBE c");
+    let script = format!("for n = 1, {MESSAGES} do redis.call('PUBLISH', 'c', n) end");
+    assert_eq!(cluster.client(1).command(&["EVAL", &script, "0"]), Reply::Nil);
+    for number in 1..=MESSAGES {
+        assert_eq!(next(&mut listener)[2], format!("\"{number}\""));
+    }
+    let mut publishers = Vec::from_iter((0..MESSAGES / 1_000).map(|_| cluster.client(1)));
+    for publisher in &mut publishers {
+        publisher.send(&b"PUBLISH c x\r\n".repeat(1_000)).expect("it listens");
+    }
+    (0..MESSAGES).for_each(|_| assert!(is(&next(&mut listener), &["message", "c", "x"])));
+}
+
+#[test]
+fn messages_keep_their_place_among_replies() {
+    let cluster = Cluster::shared();
+    let mut client = cluster.client(2);
+    client.send(b"HELLO 3\r\nSUBSCRIBE place\r\nPUBLISH place x\r\nRESET\r\n").expect("it listens");
+    let heard = [(); 5].map(|()| talk::next(&mut client));
+    assert!(heard[3].contains("message") && heard[4] == "+RESET", "{heard:?}");
+    for line in ["MULTI", "SUBSCRIBE place", "PUBLISH place x", "UNSUBSCRIBE place", "EXEC"] {
+        client.line(line);
+    }
+    says(&mut client, "PING", "+PONG");
+    // No slot has to do with it.
+    for mut client in (1..=NODES).map(|node| cluster.cluster_client(node)) {
+        client.line("MULTI");
+        client.line("PUBLISH place x");
+        says(&mut client, "EXEC", "[:0]");
+    }
 }
 
 /// If each name cost as much as all before it, the node would stand still for minutes.

@@ -97,3 +97,20 @@ fn listeners_hear_of_keys_at_every_node() {
     let told = std::iter::repeat_with(|| next(&mut redirect)).find(|told| told.contains("{k}"));
     assert!(told.is_some_and(|told| told.contains("{k}read")));
 }
+
+#[test]
+fn client_caching_is_for_the_next_command_alone() {
+    let cluster = Cluster::shared();
+    for lines in [
+        "CLIENT TRACKING ON OPTOUT, CLIENT CACHING NO, GETRANGE a x y",
+        "CLIENT TRACKING ON OPTOUT, MULTI, CLIENT CACHING NO, EXEC",
+        "CLIENT TRACKING ON OPTIN, CLIENT CACHING YES, CLIENT TRACKING ON OPTIN",
+    ] {
+        let mut client = cluster.client(2);
+        for line in format!("HELLO 3, {lines}, GET tracking:k").split(", ") {
+            client.line(line);
+        }
+        says(&mut cluster.client(1), "SET tracking:k v", "+OK");
+        assert!(next(&mut client).contains("invalidate"), "{lines}");
+    }
+}

@@ -252,6 +252,12 @@ impl Exec {
         self.shapes.is_none()
     }
 
+    /// Whether a group has anything to do with it: PUBLISH alone works at any node.
+    pub(super) fn needs_group(&self) -> bool {
+        !matches!(&self.command, Command::Together { watched, commands }
+            if watched.is_empty() && commands.is_empty())
+    }
+
     /// What follows when it is done.
     pub(super) fn later(&self) -> Vec<Later> {
         let later = self.shapes.iter().flatten().filter_map(|shape| match shape {

@@ -284,6 +284,8 @@ impl Machine {
         for bucket in ranges.buckets() {
             self.buckets.change(bucket, |state| state.ownership = Ownership::Served);
         }
+        // Of keys that have expired on the way neither group tells.
+        self.notes.all_changed();
         Ok(MoveReply::Done)
     }
 

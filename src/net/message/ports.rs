@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 pub enum PortMessage {
     /// An encoded table whose settings have just changed; answered when they are in force.
     Settings(Bytes),
-    /// Key events for those who listen; not answered.
+    /// Key events, and messages of scripts, for those who listen; not answered.
     Events(Vec<News>),
     /// For some seconds the sender wants `Changed` for these groups. Answered with a number that stays the same for as
     /// long as it has missed nothing, and with the groups that it is told of.

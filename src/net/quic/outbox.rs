@@ -79,6 +79,12 @@ impl Outbox {
         self.state().bytes
     }
 
+    /// Whether more than half of its room is taken.
+    pub(crate) fn is_crowded(&self) -> bool {
+        let state = self.state();
+        state.frames > self.limits.frames / 2 || state.bytes > self.limits.bytes / 2
+    }
+
     /// Begins to take frames.
     pub(crate) fn open(&self) {
         let mut state = self.state();

@@ -97,6 +97,12 @@ impl PeerHandle {
         self.queues.lanes[lane.index()].bytes()
     }
 
+    /// Whether more than half of a lane's room is taken.
+    #[must_use]
+    pub fn is_crowded(&self, lane: Lane) -> bool {
+        self.queues.lanes[lane.index()].is_crowded()
+    }
+
     /// Queues a frame and returns at once. A frame that was queued may still be lost with the
     /// connection; frames that arrive on one lane arrive in order.
     ///

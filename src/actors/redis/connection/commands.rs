@@ -10,7 +10,7 @@ use crate::kv::parse::{
     ConnectionCommand, Parsed, Resolved, ServerCommand, parse_at_port, resolve,
 };
 use crate::kv::spec::Name;
-use crate::kv::{Command, Question, Reply, ReplyError};
+use crate::kv::{Command, Reply, ReplyError};
 use crate::net::resp::Request;
 use bytes::Bytes;
 use std::time::Instant;
@@ -57,6 +57,7 @@ impl Connection {
             } else {
                 self.carry_out(parsed, (found, words), &mut batch, inlet, output).await?
             };
+            self.end_exception(found);
             let (version, is_shown) = (self.caller.version, self.silence.answers() && has_reply);
             let within = std::mem::take(&mut self.transaction.executed);
             batch.pending.push(Pending {
@@ -116,7 +117,7 @@ impl Connection {
             Err(error) => batch.turn.ready(error.into()),
             Ok(Parsed::Publish(news)) => {
                 let shared = self.caller.router.shared();
-                batch.rounds.push(Round::begin(&shared, Question::Publish(news)));
+                batch.rounds.push(Box::pin(Round::publish(&shared, news)).await);
             }
             Ok(Parsed::Connection(ConnectionCommand::Listen(topic, names))) => {
                 self.flush(batch, output).await?;
@@ -142,6 +143,10 @@ impl Connection {
             Ok(Parsed::Connection(command)) => {
                 if command == ConnectionCommand::Sync {
                     self.flush(batch, output).await?;
+                } else if command == ConnectionCommand::Reset {
+                    // What was counted as heard comes before it.
+                    self.flush(batch, output).await?;
+                    self.bring_news(output).await?;
                 }
                 // CLIENT LIST shows itself.
                 self.caller.entry.set_last(found, self.caller.version);

@@ -62,7 +62,7 @@ impl Connection {
                 self.revision = None;
                 self.listen(topic, names).pop()?
             }
-            ConnectionCommand::Leave(topic, names) => self.leave(topic, names).pop()?,
+            ConnectionCommand::Leave(topic, names) => self.leave_within(topic, names)?,
             ConnectionCommand::Exec | ConnectionCommand::Watch(_) => {
                 unreachable!("they are answered in another way")
             }

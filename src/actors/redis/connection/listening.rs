@@ -177,6 +177,16 @@ impl Connection {
         names.into_iter().map(leave).collect()
     }
 
+    /// The same within a transaction. A message behind its reply would be taken for the next reply.
+    pub(super) fn leave_within(&mut self, topic: Topic, names: Vec<Bytes>) -> Option<Reply> {
+        let was_deaf = self.is_deaf_to_commands();
+        let confirmation = self.leave(topic, names).pop();
+        if was_deaf && !self.listening.is_on() {
+            self.listening.leave_all();
+        }
+        confirmation
+    }
+
     fn confirmation(&self, word: &str, name: Reply, topic: Topic) -> Reply {
         Reply::Array(vec![Reply::text(word), name, self.listening.count(topic)])
     }

@@ -49,7 +49,8 @@ impl Connection {
             registry.following.renew(&self.shared).await;
         }
         self.caller.entry.change(|about| about.tracking = Some(options.clone()));
-        self.tracking = Some(Tracking { options, is_exception: false });
+        let is_exception = self.tracking.as_ref().is_some_and(|before| before.is_exception);
+        self.tracking = Some(Tracking { options, is_exception });
         self.enrol();
         Ok(())
     }
@@ -127,7 +128,7 @@ impl Connection {
 
     /// A command is about to be carried out.
     pub(super) fn track(&mut self, found: Resolved, words: &[Bytes]) {
-        let Some(tracking) = &mut self.tracking else { return };
+        let Some(tracking) = &self.tracking else { return };
         let (trackers, id) = (&self.shared.trackers, self.caller.entry.id);
         if tracking.options.no_loop && surely_changes(found, words) {
             trackers.writes(id, found.spec().keys_of(words));
@@ -144,7 +145,15 @@ impl Connection {
             trackers.reads(id, reads.flat_map(|(found, words)| found.spec().keys_of(words)));
             chores::trim_tracked(&self.shared, &self.caller.login.policy);
         }
-        tracking.is_exception &= matches!(found.command.id, Name::Client | Name::Multi);
+    }
+
+    /// A command has had its turn, even if it was refused. As in Redis, CLIENT CACHING outlives CLIENT, and holds
+    /// for all of a transaction.
+    pub(super) fn end_exception(&mut self, found: Option<Resolved>) {
+        if let Some(tracking) = &mut self.tracking {
+            let is_client = found.is_some_and(|found| found.command.id == Name::Client);
+            tracking.is_exception &= is_client || self.transaction.is_open();
+        }
     }
 
     /// Whether it is a script of which it matters what it does with its keys, and the cluster can tell.
@@ -163,14 +172,13 @@ impl Connection {
         self.flush(batch, output).await?;
         let (id, keys) = (self.caller.entry.id, script.shown_keys());
         let (mut noted, mut spared) = (BTreeSet::new(), BTreeSet::new());
-        if let Some(tracking) = &mut self.tracking {
+        if let Some(tracking) = &self.tracking {
             if tracking.notes_reads() {
                 noted = self.shared.trackers.may_read(id, &keys);
             }
             if tracking.options.no_loop {
                 spared = self.shared.trackers.writes(id, keys.iter());
             }
-            tracking.is_exception = false;
         }
         let traced = Command::Traced(Box::new(script));
         let (reply, trace) = Trace::split(self.alone(batch.start, traced, output).await?);

@@ -6,7 +6,7 @@ use crate::actors::redis::server;
 use crate::actors::redis::transaction::Later;
 use crate::actors::rounds::Round;
 use crate::kv::parse::{ConnectionCommand, Parsed};
-use crate::kv::{Command, Question, Reply, ReplyError};
+use crate::kv::{Command, Reply, ReplyError};
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -50,7 +50,12 @@ impl Connection {
             }
             Ok(exec) if exec.is_plain() => self.data(batch, exec.command, output).await?,
             Ok(exec) => {
-                let reply = Box::pin(self.ask(batch, exec.command.clone(), output)).await?;
+                let reply = if exec.needs_group() {
+                    Box::pin(self.ask(batch, exec.command.clone(), output)).await?
+                } else {
+                    Box::pin(self.flush(batch, output)).await?;
+                    Reply::Array(Vec::new())
+                };
                 let mut later = Vec::new();
                 if let Reply::Array(_) = reply {
                     self.use_database(database);
@@ -69,7 +74,7 @@ impl Connection {
         match what {
             Later::News(news) => {
                 let shared = self.caller.router.shared();
-                Reply::Integer(Round::begin(&shared, Question::Publish(news)).count().await)
+                Reply::Integer(Round::publish(&shared, news).await.count().await)
             }
             Later::Server(command) => {
                 let reply = Box::pin(server::run(&self.caller, command)).await;

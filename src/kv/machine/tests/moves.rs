@@ -7,7 +7,7 @@ use crate::kv::migration::{
     Handoff, IncomingPhase, Item, MoveId, MoveRecord, MoveRefusal, MoveReply, Page, Progress,
     Ranges,
 };
-use crate::kv::{Command, EntryBuilder, Redirect, Reply, ScanPage, SessionRef};
+use crate::kv::{Command, EntryBuilder, Interest, Redirect, Reply, ScanPage, SessionRef};
 use crate::limits::BUCKETS;
 use crate::shard::{TableStamp, bucket_of};
 use crate::time::UnixMillis;
@@ -189,6 +189,18 @@ fn a_bucket_moves_with_its_keys_and_deadlines_while_it_is_written() {
     pair.b.time = START + 5_000;
     pair.b.tick(0);
     assert_eq!((pair.b.machine.stats().keys, pair.b.meta_rows("due")), (1, 0));
+}
+
+#[test]
+fn no_copy_stays_of_a_key_that_expires_on_the_way() {
+    let mut pair = Pair::new();
+    pair.b.machine.set_interest(Interest { changes: true, ..Interest::default() });
+    pair.a.run(set_for("k", "v", 50));
+    let id = pair.begin(&bucket_ranges("k"));
+    pair.copy_all(id);
+    pair.b.tick(100);
+    pair.finish(id);
+    assert!(pair.b.machine.take_notices().all_changed);
 }
 
 #[test]
