@@ -464,7 +464,7 @@ impl Command {
     }
 
     /// Whether it runs a script or a function, by itself or within a transaction.
-    pub(crate) fn has_script(&self) -> bool {
+    pub(super) fn has_script(&self) -> bool {
         match self {
             Self::Eval(_) | Self::Call { .. } => true,
             Self::Limited { command, .. } | Self::Traced(command) => command.has_script(),
@@ -476,9 +476,15 @@ impl Command {
     /// All its keys, as its client knows them.
     #[must_use]
     pub fn shown_keys(&self) -> BTreeSet<Bytes> {
-        let mut keys = BTreeSet::new();
+        self.stored_keys().iter().map(shown).collect()
+    }
+
+    /// Its keys with their databases, in their order.
+    #[must_use]
+    pub fn stored_keys(&self) -> Vec<Bytes> {
+        let mut keys = Vec::new();
         self.any_key(&mut |key| {
-            keys.insert(shown(key));
+            keys.push(key.clone());
             false
         });
         keys

@@ -214,6 +214,28 @@ fn a_dump_file_is_imported() {
 }
 
 #[test]
+fn large_values_are_imported_whatever_their_shape_and_name() {
+    let Some(redis) = Redis::start() else { return };
+    let (mut theirs, name) = (client(&redis.address), "k".repeat(32 * 1024));
+    theirs.command(&["RPUSH", &name, &"e".repeat(1_100_000)]);
+    // A stream that is large by its consumers alone.
+    theirs.line("XGROUP CREATE drained g 0 MKSTREAM");
+    theirs.line("XSETID drained 7-1");
+    for number in 0..120 {
+        let consumer = format!("{number}{}", "c".repeat(10_000));
+        theirs.command(&["XGROUP", "CREATECONSUMER", "drained", "g", &consumer]);
+    }
+    let cluster = Cluster::start_plain(gate::half());
+    let imported = cluster.ctl(&["import", "--once", &format!("redis://{}", redis.address)]);
+    assert!(imported.status.success(), "{}", text(&imported));
+    let mut ours = cluster.client(1);
+    assert_eq!(ours.command(&["LLEN", &name]).text(), "1");
+    assert_eq!(ours.line("XINFO CONSUMERS drained g").items().len(), 120);
+    assert!(ours.line("XADD drained 7-1 field value").is_error());
+    assert_eq!(ours.line("DBSIZE").text(), "2");
+}
+
+#[test]
 fn what_is_no_dump_file_is_told_so() {
     let cluster = Cluster::shared();
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -55,11 +55,22 @@ fn a_running_redis_is_followed_until_the_application_switches() {
         drop(ended);
         assert!(writing.join().expect("it writes") > 100);
         assert!(told.iter().any(|line| line.contains("up to date")), "{told:?}");
+        // The import is so far behind that keys expire here before they are prolonged.
+        process::signal(import.id(), Signal::SIGSTOP);
+        for line in ["SELECT 0", "MULTI", "HSET session user u", "PEXPIRE session 50"] {
+            theirs.line(line);
+        }
+        for line in ["HINCRBY session hits 1", "PERSIST session", "EXEC"] {
+            theirs.line(line);
+        }
+        thread::sleep(Duration::from_millis(100));
+        process::signal(import.id(), Signal::SIGCONT);
         process::signal(import.id(), Signal::SIGINT);
         import.wait_with_output().expect("it ends")
     });
     assert!(output.status.success(), "{}", text(&output));
     let mut ours = client(&cluster.plain(2));
+    assert_eq!(ours.line("HGET session user").text(), "u");
     for database in ["3", "0"] {
         for client in [&mut theirs, &mut ours] {
             assert!(client.command(&["SELECT", database]).is_ok());

@@ -7,6 +7,7 @@
 
 mod address;
 mod compare;
+mod copy;
 mod receive;
 mod spool;
 mod stream;
@@ -14,7 +15,7 @@ mod upstream;
 
 use crate::answer::{Answer, Trouble, print, print_json, say};
 use crate::args::Import;
-use crate::import::{Choice, Counts, Opened, change_functions, conclude, load_opened};
+use crate::import::{Choice, Counts, Lapses, Opened, change_functions, conclude, load_opened, now};
 use crate::reach::{Reach, newest};
 pub(crate) use address::Address;
 use bytes::BytesMut;
@@ -27,12 +28,12 @@ use eraft::report::table::bytes;
 use receive::{Received, receive};
 use serde_json::json;
 use spool::Spool;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use stream::{Round, Stream};
 use tokio::signal::unix::{SignalKind, signal};
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
 use upstream::Upstream;
@@ -69,7 +70,8 @@ pub(crate) async fn run(
     let Ok(dump) = dump.await else { return Err(ended(&mut receiving).await) };
     let dump = Opened { file: dump, name: address.to_string() };
     let mut counts = Counts::default();
-    let choice = Choice { replaces, buckets: None };
+    let lapses = Arc::<Mutex<Lapses>>::default();
+    let choice = Choice { replaces, buckets: None, lapses: (!once).then(|| lapses.clone()) };
     let loaded = load_opened(reach, dump, choice, &mut counts).await;
     if loaded.is_err() || once {
         received.is_over.store(true, Relaxed);
@@ -86,6 +88,7 @@ pub(crate) async fn run(
         client,
         received: received.clone(),
         stream: Stream::new(has_one_group),
+        lapses: std::mem::take(&mut lapses.lock().expect("who held it has ended well")),
         decoder: Decoder::new(Limits { bulk_bytes_max: VALUE_BYTES_MAX, ..Limits::default() }),
         buffer: BytesMut::new(),
         taken: 0,
@@ -95,6 +98,7 @@ pub(crate) async fn run(
     let done = following.follow(address, &mut receiving).await;
     received.is_over.store(true, Relaxed);
     done?;
+    following.copy_lapsed(address).await?;
     let Following { commands, refused, .. } = following;
     if reach.json {
         print_json(&json!({ "keys": counts.written, "commands": commands, "refused": refused }))?;
@@ -133,6 +137,7 @@ struct Following {
     client: Client,
     received: Arc<Received>,
     stream: Stream,
+    lapses: Lapses,
     decoder: Decoder,
     buffer: BytesMut,
     /// Bytes that left the spool.
@@ -236,7 +241,10 @@ impl Following {
             }
         }
         for round in self.stream.rounds() {
-            self.carry_out(round).await?;
+            let began = now();
+            self.carry_out(round.clone()).await?;
+            let times = [began, now()];
+            round.iter().for_each(|command| self.lapses.saw(command, times));
         }
         for change in std::mem::take(&mut self.stream.functions) {
             if let Err(why) = change_functions(&self.client, change).await {
@@ -244,6 +252,22 @@ impl Following {
             }
         }
         Ok(count > 0)
+    }
+
+    /// Nothing is written there any more.
+    async fn copy_lapsed(&mut self, address: &Address) -> Result<(), Trouble> {
+        let (keys, address) = (std::mem::take(&mut self.lapses).into_keys(), address.clone());
+        if keys.is_empty() {
+            return Ok(());
+        }
+        say(&format!("{} keys may have expired here too early, and are copied anew", keys.len()));
+        let (sender, mut rounds) = mpsc::channel(1);
+        let take = move |round| sender.blocking_send(round).is_ok();
+        let copying = spawn_blocking(move || copy::copy(&address, &keys, take));
+        while let Some(round) = rounds.recv().await {
+            self.carry_out(round).await?;
+        }
+        copying.await.map_err(|error| Trouble::new(error.to_string()))?
     }
 
     async fn carry_out(&mut self, round: Round) -> Result<(), Trouble> {

@@ -6,6 +6,7 @@
 
 mod functions;
 mod keys;
+mod lapses;
 mod report;
 mod steps;
 mod value;
@@ -20,6 +21,7 @@ use eraft::rdb::DumpFile;
 pub(crate) use functions::change_functions;
 pub(crate) use keys::Choice;
 use keys::Reader;
+pub(crate) use lapses::{Lapses, now};
 pub(crate) use report::Counts;
 use std::fs::File;
 use std::path::Path;
@@ -35,7 +37,7 @@ const BATCHES_MAX: usize = 8;
 /// Imports a file, and says what became of its keys.
 pub(crate) async fn run(reach: &Reach, import: &Import) -> Result<Answer, Trouble> {
     let mut counts = Counts::default();
-    let choice = Choice { replaces: import.replace, buckets: None };
+    let choice = Choice { replaces: import.replace, ..Choice::default() };
     let loaded = load(reach, &import.file, choice, &mut counts).await;
     conclude(reach, &counts, &import.file.display().to_string(), loaded)
 }

@@ -27,7 +27,7 @@ pub(crate) async fn run(reach: &Reach, restore: &Restore) -> Result<Answer, Trou
     let mut counts = Counts::default();
     let mut done = Ok(());
     for (file, buckets) in chain.files()? {
-        let choice = Choice { replaces: restore.replace, buckets };
+        let choice = Choice { replaces: restore.replace, buckets, lapses: None };
         done = load(reach, &file, choice, &mut counts).await;
         if done.is_err() {
             break;

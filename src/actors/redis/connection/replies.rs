@@ -49,8 +49,8 @@ impl Connection {
         {
             let is_stale = is_behind && !reply.is_too_large() && last_write < Some(place);
             is_behind |= reply.is_too_large();
-            if is_stale && let Some(command) = self.read_of(&pending) {
-                reply = Box::pin(self.alone(Instant::now(), command, output)).await?;
+            if is_stale && pending.is_shown && !pending.is_queued && !pending.is_rejected {
+                reply = Box::pin(self.read_again(&pending, output)).await?.unwrap_or(reply);
             }
             let words = long.next_if(|(at, _)| *at == place).map(|(_, words)| words);
             let mut words = words.filter(|_| reply.is_too_large());
@@ -118,17 +118,31 @@ impl Connection {
         self.command_of(arguments)?.as_long_read(self.caller.router.level())
     }
 
-    /// The read of keys that a client waits for.
-    fn read_of(&self, pending: &Pending) -> Option<Command> {
-        let was_sent = pending.is_shown && !pending.is_queued && !pending.is_rejected;
-        let command = self.command_of(&pending.request.arguments).filter(|_| was_sent)?;
-        let waits = matches!(&command, Command::Words(words) if words.patience().is_some());
-        // A script may publish.
-        Some(command).filter(|command| pending.only_reads() && !waits && !command.has_script())
+    /// A newer reply to a command, if it reads keys.
+    async fn read_again<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        pending: &Pending,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Result<Option<Reply>> {
+        let arguments = &pending.request.arguments;
+        if !pending.only_reads() && self.long_read(arguments).is_none() {
+            return Ok(None);
+        }
+        let mut alone = Batch::new(Instant::now(), &self.value_size, 1);
+        match self.parsed(arguments) {
+            Ok(Parsed::Data(command)) => self.data(&mut alone, command, output).await?,
+            Ok(Parsed::Split(split)) => self.split(&mut alone, split, output).await?,
+            _ => return Ok(None),
+        }
+        Ok(self.finish(&mut alone.turn).await.pop())
+    }
+
+    fn parsed(&self, arguments: &[Bytes]) -> Result<Parsed, ReplyError> {
+        self.place(parse(resolve(arguments)?, arguments)?)
     }
 
     fn command_of(&self, arguments: &[Bytes]) -> Option<Command> {
-        match resolve(arguments).and_then(|found| self.place(parse(found, arguments)?)) {
+        match self.parsed(arguments) {
             Ok(Parsed::Data(command)) => Some(command),
             _ => None,
         }

@@ -57,6 +57,8 @@ impl Stream {
             self.add(commands);
             return Ok(());
         }
+        let exact = (is(b"XADD") || is(b"XTRIM")).then(|| without_limit(words)).flatten();
+        let words = exact.as_deref().unwrap_or(words);
         let commands = match parse(resolve(words)?, words)? {
             Parsed::Connection(eraft::kv::parse::ConnectionCommand::Select(number)) => {
                 self.database = number;
@@ -134,6 +136,19 @@ impl Stream {
     }
 }
 
+/// Redis tells its replicas exactly how far it has trimmed, and leaves in the LIMIT that only `~` may have.
+fn without_limit(words: &[Bytes]) -> Option<Vec<Bytes>> {
+    let mut at = 2;
+    loop {
+        at += match &words.get(at)?.to_ascii_uppercase()[..] {
+            b"LIMIT" => return Some([&words[..at], words.get(at + 2..)?].concat()),
+            b"NOMKSTREAM" => 1,
+            b"MAXLEN" | b"MINID" if *words.get(at + 1)? == "=" => 3,
+            _ => return None,
+        };
+    }
+}
+
 fn together(commands: Vec<Command>) -> Command {
     Command::Together { watched: Vec::new(), commands }
 }
@@ -178,6 +193,13 @@ mod tests {
         let many: Vec<String> = (0..3_000).map(|n| format!("SET {n} v")).collect();
         let many: Vec<&str> = many.iter().map(String::as_str).collect();
         assert_eq!(rounds(&many).len(), 12);
+    }
+
+    #[test]
+    fn a_trim_is_taken_as_redis_has_rewritten_it() {
+        let lines =
+            ["XADD s NOMKSTREAM MAXLEN = 5 LIMIT 100 1-1 LIMIT 1", "XTRIM s LIMIT 9 MINID = 1"];
+        assert_eq!(rounds(&lines), [[2]]);
     }
 
     #[test]

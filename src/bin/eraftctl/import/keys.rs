@@ -1,8 +1,9 @@
 //! Reads a dump file, and says what is to be done with its keys.
 
+use super::lapses::{Fleeting, Lapses, now};
 use super::steps::{Batch, Named, Step, Stop};
 use super::value::{Value, WHOLE_BYTES_MAX};
-use eraft::database::DATABASES;
+use eraft::database::{DATABASES, split, stored};
 use eraft::ids::Bucket;
 use eraft::kv::Command;
 use eraft::kv::functions::{FunctionCommand, Policy};
@@ -11,7 +12,7 @@ use eraft::rdb::{DumpFile, Part, RdbError, Record, read_value, sealed};
 use eraft::shard::bucket_of;
 use std::collections::BTreeSet;
 use std::fs::File;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::sync::{Arc, Mutex};
 use tokio::sync::mpsc;
 
 /// A batch is sent with so many bytes.
@@ -24,6 +25,17 @@ pub(crate) struct Choice {
     pub(crate) replaces: bool,
     /// Only those of these buckets.
     pub(crate) buckets: Option<BTreeSet<Bucket>>,
+    /// Where deadlines are remembered, if commands will follow.
+    pub(crate) lapses: Option<Arc<Mutex<Lapses>>>,
+}
+
+impl Choice {
+    fn note(&self, name: &Named, what: Fleeting, deadline: i64) {
+        if let Some(lapses) = &self.lapses {
+            let key = stored(u8::try_from(name.database).expect("others are refused"), &name.name);
+            lapses.lock().expect("nobody else holds it").note(&key, what, deadline);
+        }
+    }
 }
 
 /// See the module's first lines.
@@ -79,8 +91,16 @@ impl Reader {
         }
         // Numbers and lengths take a few bytes more than they do in our parts.
         self.file.keep(4 * WHOLE_BYTES_MAX, kind);
-        if is_over(deadline) || name.database >= u64::from(DATABASES) {
-            return self.pass_over(&name, kind);
+        if let Some(why) = obstacle(&name) {
+            self.skip(kind)?;
+            return self.say(Step::Refused(format!("{name}: {why}")));
+        }
+        if let Some(deadline) = deadline {
+            self.choice.note(&name, Fleeting::Key, deadline);
+            if deadline <= now() {
+                self.skip(kind)?;
+                return self.say(Step::Expired);
+            }
         }
         let mut value = Value::new(&name, self.choice.replaces, deadline);
         let (steps, mut too_large) = (&self.steps, None);
@@ -89,7 +109,11 @@ impl Reader {
                 too_large = Some(text.len());
                 Ok(())
             }
-            Part::ExpiringField(.., deadline) if is_over(Some(deadline.cast_signed())) => Ok(()),
+            Part::ExpiringField(.., deadline) => {
+                let deadline = deadline.cast_signed();
+                self.choice.note(&name, Fleeting::Field, deadline);
+                if deadline <= now() { Ok(()) } else { value.take(part, steps) }
+            }
             part => value.take(part, steps),
         });
         let refusal = match (read, too_large) {
@@ -105,16 +129,6 @@ impl Reader {
             (Err(stop), _) => return Err(stop),
         };
         self.say(Step::Refused(format!("{name}: {refusal}")))
-    }
-
-    /// A key that has expired, or has no place.
-    fn pass_over(&mut self, name: &Named, kind: u8) -> Result<(), Stop> {
-        self.skip(kind)?;
-        if name.database < u64::from(DATABASES) {
-            return self.say(Step::Expired);
-        }
-        let last = DATABASES - 1;
-        self.say(Step::Refused(format!("{name}: the last database is {last}")))
     }
 
     fn skip(&mut self, kind: u8) -> Result<(), Stop> {
@@ -144,7 +158,10 @@ impl Reader {
     }
 }
 
-fn is_over(deadline: Option<i64>) -> bool {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    deadline.is_some_and(|deadline| u128::try_from(deadline).unwrap_or(0) <= now.as_millis())
+/// Why a key has no place here.
+fn obstacle(name: &Named) -> Option<String> {
+    if name.database >= u64::from(DATABASES) {
+        return Some(format!("the last database is {}", DATABASES - 1));
+    }
+    (split(&name.name).0 > 0).then(|| "keys that begin so are reserved".to_owned())
 }

@@ -65,14 +65,11 @@ fn id(id: u128) -> Bytes {
     word(format_args!("{}-{}", (id >> 64) as u64, id as u64))
 }
 
-/// Another name that belongs to the same bucket.
+/// A short name that belongs to the same bucket, and to no application.
 fn beside(name: &[u8]) -> Bytes {
-    let mut names = (0_u64..).map(|number| {
-        let mut other = name.to_vec();
-        other.extend_from_slice(format!(":import:{number}").as_bytes());
-        other
-    });
-    let found = names.find(|other| bucket_of(other) == bucket_of(name));
+    let (digest, bucket) = (Digest::of(name), bucket_of(name));
+    let mut names = (0_u64..).map(|number| format!("eraft:import:{digest}:{number}"));
+    let found = names.find(|other| bucket_of(other.as_bytes()) == bucket);
     found.expect("there is no end of names").into()
 }
 
@@ -120,6 +117,9 @@ impl Large {
                     commands.push(command(entry));
                 }
                 Part::History(History { last, deleted, added }) => {
+                    // So a stream without entries is made.
+                    commands.push(words([b"XGROUP", b"CREATE", key, b"", b"0", b"MKSTREAM"]));
+                    commands.push(words([b"XGROUP", b"DESTROY", key, b""]));
                     let mut history = vec!["XSETID".into(), key.clone(), id(last)];
                     if let Some(added) = added {
                         history.extend(["ENTRIESADDED".into(), word(added)]);

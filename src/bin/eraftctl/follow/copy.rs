@@ -1,0 +1,45 @@
+//! Single keys of a Redis as they are now.
+
+use super::address::Address;
+use super::upstream::Upstream;
+use crate::answer::Trouble;
+use crate::import::now;
+use bytes::Bytes;
+use eraft::database::split;
+use eraft::kv::{Command, Reply, Words};
+
+/// Keys that are asked for together.
+const KEYS_MAX: usize = 100;
+
+/// Hands over the commands that make these keys what they are there, some at a time, until nobody takes them.
+pub(super) fn copy(
+    address: &Address,
+    keys: &[Bytes],
+    mut take: impl FnMut(Vec<Command>) -> bool,
+) -> Result<(), Trouble> {
+    let mut redis = Upstream::connect(address)?;
+    for keys in keys.chunk_by(|one, other| split(one).0 == split(other).0) {
+        redis.ask(&[b"SELECT", split(&keys[0]).0.to_string().as_bytes()])?;
+        for keys in keys.chunks(KEYS_MAX) {
+            let names = keys.iter().map(|key| split(key).1);
+            redis.send_all(names.flat_map(|name| [[&b"PTTL"[..], name], [b"DUMP", name]]))?;
+            let commands = keys.iter().map(|key| copy_of(&mut redis, key));
+            if !take(commands.collect::<Result<_, _>>()?) {
+                return Ok(());
+            }
+        }
+    }
+    Ok(())
+}
+
+fn copy_of(redis: &mut Upstream, key: &Bytes) -> Result<Command, Trouble> {
+    let (deadline, value) = match (redis.receive()?, redis.receive()?) {
+        (Reply::Integer(-1), Reply::Bulk(value)) => (0, value),
+        (Reply::Integer(left @ 0..), Reply::Bulk(value)) => (now() + left, value),
+        (Reply::Integer(_), _) => return Ok(Command::Del { keys: vec![key.clone()] }),
+        _ => return Err(redis.trouble("it does not answer PTTL")),
+    };
+    let deadline = deadline.to_string().into();
+    let words = ["RESTORE".into(), key.clone(), deadline, value, "ABSTTL".into(), "REPLACE".into()];
+    Ok(Command::Words(Words::new(words.into()).expect("there is RESTORE")))
+}

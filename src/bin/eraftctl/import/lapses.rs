@@ -1,0 +1,161 @@
+//! Keys that may have expired here while they lived on in the Redis that is followed.
+//!
+//! A replica of Redis lets nothing expire by itself; this cluster does. The import runs behind, so a key can
+//! be gone here before the command comes that prolongs it, and what follows then makes a part of it. So all
+//! deadlines are remembered. A key that is written after its deadline, though Redis has not deleted it, is copied anew
+//! when the application has stopped.
+
+use bytes::Bytes;
+use eraft::kv::{Command, Condition, Deadline, Expiry, GetExpiry, Words};
+use eraft::time::UnixMillis;
+use std::collections::{BTreeSet, HashMap};
+use std::time::{SystemTime, UNIX_EPOCH};
+use xxhash_rust::xxh3::xxh3_64_with_seed;
+
+/// The cluster's time may be so far ahead of this machine's, milliseconds.
+const SKEW_MILLIS: i64 = 1_000;
+
+/// What of a key expires.
+#[derive(Clone, Copy)]
+pub(super) enum Fleeting {
+    Key,
+    /// The first of a hash's fields.
+    Field,
+}
+
+/// See the module's first lines. Keys are as they are stored, with their databases.
+#[derive(Debug, Default)]
+pub(crate) struct Lapses {
+    /// By [`name`].
+    deadlines: HashMap<u64, i64>,
+    lapsed: BTreeSet<Bytes>,
+}
+
+fn name(key: &[u8], what: Fleeting) -> u64 {
+    xxh3_64_with_seed(key, what as u64)
+}
+
+/// This machine's time, milliseconds.
+pub(crate) fn now() -> i64 {
+    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
+}
+
+impl Lapses {
+    /// Something expires then, unless it does earlier.
+    pub(super) fn note(&mut self, key: &[u8], what: Fleeting, deadline: i64) {
+        let known = self.deadlines.entry(name(key, what)).or_insert(deadline);
+        *known = deadline.min(*known);
+    }
+
+    /// A command was carried out between these two times.
+    pub(crate) fn saw(&mut self, command: &Command, [began, ended]: [i64; 2]) {
+        if let Command::Together { commands, .. } = command {
+            return commands.iter().for_each(|command| self.saw(command, [began, ended]));
+        }
+        let keys = command.stored_keys();
+        match command {
+            // Nothing of before counts.
+            Command::Del { .. }
+            | Command::MSet { .. }
+            | Command::Set {
+                condition: Condition::Always,
+                expiry: Expiry::Clear | Expiry::Set(_),
+                ..
+            } => keys.iter().for_each(|key| self.forget(key)),
+            _ => self.join(&keys, ended),
+        }
+        let Some(key) = keys.first() else { return };
+        let at = |deadline: Deadline| deadline.instant(UnixMillis(began.cast_unsigned()));
+        match command {
+            Command::Set { expiry: Expiry::Set(deadline), .. }
+            | Command::GetEx { expiry: GetExpiry::Set(deadline), .. }
+            | Command::Expire { deadline, .. } => {
+                self.deadlines.extend(at(*deadline).map(|at| (name(key, Fleeting::Key), at)));
+            }
+            Command::Persist { .. } => drop(self.deadlines.remove(&name(key, Fleeting::Key))),
+            Command::Words(words) => self.saw_words(key, words, began),
+            _ => {}
+        }
+    }
+
+    /// Redis tells its replicas of deadlines of fields by HPEXPIREAT alone.
+    fn saw_words(&mut self, key: &[u8], words: &Words, began: i64) {
+        let text = words.as_slice().get(2).and_then(|word| str::from_utf8(word).ok());
+        let Some(millis) = text.and_then(|text| text.parse::<i64>().ok()) else { return };
+        match words.spec().name {
+            "hpexpireat" => self.note(key, Fleeting::Field, millis),
+            "restore" if millis > 0 => {
+                let mut options = words.as_slice()[4..].iter();
+                let is_instant = options.any(|word| word.eq_ignore_ascii_case(b"ABSTTL"));
+                let at = if is_instant { millis } else { began.saturating_add(millis) };
+                self.note(key, Fleeting::Key, at);
+            }
+            _ => {}
+        }
+    }
+
+    /// Any of these keys may have got its value, and its deadlines, from any other.
+    fn join(&mut self, keys: &[Bytes], now: i64) {
+        let mut is_lapsed = keys.iter().any(|key| self.lapsed.contains(key));
+        for what in [Fleeting::Key, Fleeting::Field] {
+            let deadlines = keys.iter().filter_map(|key| self.deadlines.get(&name(key, what)));
+            let Some(first) = deadlines.min().copied() else { continue };
+            is_lapsed |= first <= now + SKEW_MILLIS;
+            keys.iter().for_each(|key| self.note(key, what, first));
+        }
+        if is_lapsed {
+            // Not the buffer that they were cut from.
+            self.lapsed.extend(keys.iter().map(|key| Bytes::copy_from_slice(key)));
+        }
+    }
+
+    fn forget(&mut self, key: &Bytes) {
+        self.lapsed.remove(key);
+        for what in [Fleeting::Key, Fleeting::Field] {
+            self.deadlines.remove(&name(key, what));
+        }
+    }
+
+    /// The keys that have to be copied anew.
+    pub(crate) fn into_keys(self) -> Vec<Bytes> {
+        self.lapsed.into_iter().collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use eraft::kv::parse::{Parsed, parse, resolve};
+
+    /// The keys that lapse if each line is carried out at the second that stands before it.
+    fn lapsed(lines: &[&str]) -> Vec<Bytes> {
+        let mut lapses = Lapses::default();
+        lapses.note(b"dumped", Fleeting::Key, 5_000);
+        for line in lines {
+            let (second, line) = line.split_once(' ').unwrap();
+            let words = Vec::from_iter(line.split(' ').map(|word| Bytes::from(word.to_owned())));
+            let Ok(Parsed::Data(command)) = parse(resolve(&words).unwrap(), &words) else {
+                panic!("{line}")
+            };
+            lapses.saw(&command, [second.parse::<i64>().unwrap() * 1_000; 2]);
+        }
+        lapses.into_keys()
+    }
+
+    #[test]
+    fn what_is_written_after_its_deadline_is_copied_anew() {
+        assert_eq!(lapsed(&["6 HINCRBY dumped hits 1", "6 PEXPIREAT dumped 9000"]), ["dumped"]);
+        assert_eq!(lapsed(&["1 SET k v PX 4000", "6 PERSIST k"]), ["k"]);
+        assert_eq!(lapsed(&["1 RENAME dumped k", "6 APPEND k x"]), ["k"]);
+        assert_eq!(lapsed(&["6 SUNIONSTORE k dumped", "6 DEL dumped"]), ["k"]);
+        assert_eq!(lapsed(&["1 HPEXPIREAT h 5000 FIELDS 1 f", "6 HPERSIST h FIELDS 1 f"]), ["h"]);
+    }
+
+    #[test]
+    fn what_is_prolonged_in_time_or_made_anew_is_not() {
+        assert!(lapsed(&["1 PEXPIREAT dumped 9000", "6 HSET dumped a b"]).is_empty());
+        assert!(lapsed(&["6 DEL dumped", "7 RPUSH dumped a"]).is_empty());
+        assert!(lapsed(&["6 INCR dumped", "7 SET dumped v", "8 APPEND dumped w"]).is_empty());
+    }
+}
