@@ -19,6 +19,10 @@ pub(super) const REPLY_BYTES_MAX: usize = 65 * 1024 * 1024;
 const READ_LEVEL_MIN: u32 = 7;
 /// From this one on a script that has begun is not answered as if it had not.
 const BEGUN_LEVEL: u32 = 12;
+/// From this one on no write is begun behind so many bytes of replies. A single pop does not ask for room, so that
+/// clients who share an entry rarely fail for each other.
+const ANSWERED_LEVEL: u32 = 13;
+const ANSWERED_BYTES_MAX: usize = 4 * REPLY_BYTES_MAX;
 
 const _: () = {
     assert!(limits::VALUE_BYTES_MAX < REPLY_BYTES_MAX);
@@ -77,6 +81,12 @@ impl Budget {
         if self.rows >= ROW_BYTES_MAX && command.is_write() && !removes {
             return Err(ReplyError::not_done(
                 "the commands sent together write too much, send fewer at a time",
+            ));
+        }
+        if self.replies >= ANSWERED_BYTES_MAX && self.level >= ANSWERED_LEVEL && command.is_write()
+        {
+            return Err(ReplyError::not_done(
+                "the commands sent together answer too much, send fewer at a time",
             ));
         }
         if self.full && !command.is_write() {

@@ -184,7 +184,13 @@ impl Machine {
         let held = self.with_text(rows, slot)?.live;
         let value = held.map_or_else(Bytes::new, |held| held.value);
         let (from, to) = part(value.len(), start, end);
-        Ok(Reply::Bulk(value.slice(from..to)))
+        // A small part would keep all of the value in memory.
+        let is_small = (to - from) * 2 < value.len();
+        Ok(Reply::Bulk(if is_small {
+            value[from..to].to_vec().into()
+        } else {
+            value.slice(from..to)
+        }))
     }
 
     pub(super) fn set_range(

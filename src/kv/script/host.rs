@@ -28,6 +28,8 @@ const REFUSALS_LEVEL: u32 = 8;
 const CALLS_LEVEL: u32 = 9;
 /// From this one on INCRBYFLOAT adds as it does for clients.
 const RENEWED_LEVEL: u32 = 11;
+/// From this one on its messages, and the parts of an MGET, need room as a reply does.
+const ROOM_LEVEL: u32 = 13;
 
 /// See the module's first lines.
 pub(super) struct Redis<'a> {
@@ -45,6 +47,8 @@ pub(super) struct Redis<'a> {
     pub(super) speaks_resp3: Rc<Cell<bool>>,
     /// Messages for those who listen: sent when the script is over.
     pub(super) news: Vec<News>,
+    /// Their bytes.
+    published: usize,
     /// A row could not be read: whatever the script says, the replica has failed.
     pub(super) damage: Option<DamagedRow>,
 }
@@ -68,6 +72,7 @@ impl<'a> Redis<'a> {
             chance,
             speaks_resp3,
             news: Vec::new(),
+            published: 0,
             damage: None,
         }
     }
@@ -144,16 +149,26 @@ impl<'a> Redis<'a> {
             }
             Parsed::Across(command, other) => self.one(across(command, self.database, other)?),
             Parsed::Split(split) => {
-                let parts = split.parts.iter().map(|part| {
+                let (mut replies, mut bytes) = (Vec::new(), 0);
+                for part in &split.parts {
                     let mut command = part.command.clone();
                     command.place_in(self.database);
-                    self.one(command)
-                });
-                let replies = parts.map(|reply| reply.unwrap_or_else(Reply::from)).collect();
+                    let reply = self.one(command).unwrap_or_else(Reply::from);
+                    bytes += reply.bytes();
+                    if bytes > self.room() && !split.writes {
+                        return Err(ReplyError::reply_too_large());
+                    }
+                    replies.push(reply);
+                }
                 Ok(split.join(replies))
             }
             Parsed::Answer(reply) => Ok(reply),
             Parsed::Publish(news) => {
+                let bytes = self.published + news.channel.len() + news.payload.len();
+                if bytes > self.room() {
+                    return Err(ReplyError::err("the script publishes too much"));
+                }
+                self.published = bytes;
                 self.news.push(news);
                 // How many will hear it, nobody knows yet.
                 Ok(Reply::Integer(0))
@@ -174,6 +189,11 @@ impl<'a> Redis<'a> {
             }
             Parsed::Script(_) | Parsed::Connection(_) | Parsed::Server(_) => Err(not_allowed()),
         }
+    }
+
+    /// Bytes that the parts of a reply may have together, and all messages.
+    fn room(&self) -> usize {
+        if self.keeper.level() >= ROOM_LEVEL { self.keeper.room() } else { usize::MAX }
     }
 
     /// Whether the user may send this command.

@@ -1,5 +1,6 @@
 //! What the families share: words as numbers and options, and the order of elements by their hash.
 
+use super::walk::element_bytes;
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::flow::Shape;
 use crate::kv::hash::HASH_BITS;
@@ -69,14 +70,14 @@ pub(super) fn check_taken(
     from: u64,
     wanted: u64,
 ) -> Result<(), Fault> {
-    let room = ground.room();
-    if wanted < 2 || held.bytes() <= room as u64 {
+    let (room, each) = (ground.room(), element_bytes(ground));
+    if wanted < 2 || held.bytes() + wanted.min(held.len()) * each as u64 <= room as u64 {
         return Ok(());
     }
     let (mut left, mut bytes) = (wanted, 0);
     if ground.level() >= 4 {
         held.reader(ground).walk(from, false, &mut |element| {
-            bytes += element.key.len() + element.value.len();
+            bytes += element.key.len() + element.value.len() + each;
             left -= 1;
             left > 0 && bytes <= room
         })?;

@@ -13,8 +13,8 @@ use bytes::Bytes;
 
 /// From this feature level on names are also found among members of different scores.
 const ANY_SCORES_LEVEL: u32 = 8;
-/// Members that are removed at a time.
-const REMOVED_MAX: u64 = 4_096;
+/// About so many bytes of members are removed at a time.
+const REMOVED_BYTES: u64 = 256 * 1024;
 
 /// What a range goes by.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -319,8 +319,9 @@ fn remove(keys: &mut dyn Keys, words: &[Bytes], by: By, event: &'static str) -> 
     } else if all == scores.held.len() {
         entry.replace(None);
     } else {
-        for done in (0..all).step_by(REMOVED_MAX as usize) {
-            scores.take(from, REMOVED_MAX.min(all - done))?;
+        let most = (REMOVED_BYTES * scores.held.len() / scores.held.bytes().max(1)).max(1);
+        for done in (0..all).step_by(most as usize) {
+            scores.take(from, most.min(all - done))?;
         }
     }
     ground.notify_of(all, Class::SortedSet, event);

@@ -6,6 +6,7 @@ use super::arguments::{
 };
 use super::samples::{Sample, drawn};
 use super::walk::check_walk;
+use super::walk::element_bytes;
 use crate::chance::Chance;
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
@@ -164,7 +165,7 @@ fn spop(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let length = set.len();
     let popped = wanted.unwrap_or(1).min(length);
     // About as large as others are.
-    let bytes = set.bytes() / length.max(1) * popped;
+    let bytes = (set.bytes() / length.max(1) + element_bytes(ground) as u64) * popped;
     let bytes = if ground.level() >= 4 { bytes } else { set.bytes() };
     if popped > 1 && bytes > ground.room() as u64 {
         return Err(ReplyError::reply_too_large().into());

@@ -3,7 +3,7 @@
 use super::arguments::{HASH_BYTES, count, hashed, integer, is, syntax};
 use super::passes::Passes;
 use super::scores::SCORE_BYTES;
-use super::walk::{COUNTED_LEVEL, THRIFTY_LEVEL};
+use super::walk::{THRIFTY_LEVEL, element_bytes};
 use crate::database::{split, stored};
 use crate::effort::Cost;
 use crate::kv::answer::{Answer, Fault};
@@ -23,8 +23,6 @@ const TARGET: KeySpec = KeySpec::next_to("STORE", 2, &["OW", "update"]);
 const STRICT_LEVEL: u32 = 7;
 /// A long reply takes elements of about so many bytes at a time into the hand.
 const SOME_BYTES: usize = 64 * 1024;
-/// What an element counts besides its bytes: as in a reply.
-const ELEMENT_BYTES: usize = 16;
 const CATEGORIES: u32 = category::SET | category::SORTED_SET | category::LIST | category::DANGEROUS;
 
 #[rustfmt::skip]
@@ -185,9 +183,8 @@ fn sort(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         return flow(keys, &words[1], &request, room, only_counts);
     }
     let Elements { kind, mut elements, is_window } = elements(keys, &words[1], &request)?;
-    let level = keys.open(&words[1])?.1.level();
-    let (is_strict, each) =
-        (level >= STRICT_LEVEL, if level >= COUNTED_LEVEL { ELEMENT_BYTES } else { 0 });
+    let ground = keys.open(&words[1])?.1;
+    let (is_strict, each) = (ground.level() >= STRICT_LEVEL, element_bytes(ground));
     // Only the key behind the first STORE was routed, checked for rights and put into its database.
     let announced = TARGET.positions(words).next().map(|at| &words[at]);
     if is_strict && request.store.is_some() && request.store != announced {
@@ -360,8 +357,8 @@ fn read(
 ) -> Result<(Vec<Bytes>, usize), Fault> {
     let first = if back { held.len().checked_sub(from as u64 + 1) } else { Some(from as u64) };
     let (mut elements, mut bytes) = (Vec::new(), 0);
-    // Before that as in a node, where each takes two lengths at least.
-    let each = if ground.level() >= COUNTED_LEVEL { ELEMENT_BYTES } else { 2 };
+    // As in a node, each takes two lengths at least.
+    let each = element_bytes(ground).max(2);
     if let Some(first) = first.filter(|_| most > 0) {
         held.reader(ground).walk(first, back, &mut |element| {
             bytes += element.key.len() + element.value.len() + each;

@@ -13,8 +13,8 @@ const BOUNDED_LEVEL: u32 = 5;
 pub(super) const THRIFTY_LEVEL: u32 = 10;
 /// The same for intersections, and for unions of sorted sets: they go through sets side by side.
 pub(super) const MERGING_LEVEL: u32 = 11;
-/// The first at which SORT counts each element, however short, and ranges that are stored or removed are not in
-/// memory at any size.
+/// The first at which SORT and pops count each element, however short, and ranges that are stored or removed are not
+/// in memory at any size.
 pub(super) const COUNTED_LEVEL: u32 = 13;
 /// A set that is more than so many times as large as another is asked for the members of that. To ask for one
 /// takes about as long as to pass over so many.
@@ -63,6 +63,11 @@ impl<'a> Walk<'a> {
 /// Bytes that a command may keep in memory at a time: as many as a reply may have.
 pub(super) fn kept_max(ground: &dyn Ground) -> usize {
     if ground.level() >= BOUNDED_LEVEL { ground.room() } else { usize::MAX }
+}
+
+/// What an element counts besides its bytes: as in a reply.
+pub(super) fn element_bytes(ground: &dyn Ground) -> usize {
+    if ground.level() >= COUNTED_LEVEL { 16 } else { 0 }
 }
 
 /// Refuses to go through so many bytes while others wait. Who reads beside them takes as long as it takes.

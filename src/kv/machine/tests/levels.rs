@@ -271,3 +271,29 @@ fn large_ranges_are_removed_alike_in_portions() {
         replica.check_parts();
     }
 }
+
+#[test]
+fn scripts_and_pops_answer_no_more_than_there_is_room_for() {
+    let mut replica = Replica::new();
+    replica.machine.meta.value_bytes_max = 1 << 20;
+    let large = "v".repeat(60_000);
+    let keys = Vec::from_iter((0..1_200).map(|number| format!("k{number}")));
+    keys.iter().for_each(|key| drop(replica.run_at(13, &set(key, &large))));
+    let script = "local keys = {} for n = 0, 1199 do keys[n + 1] = 'k' .. n end \
+                  return redis.pcall('mget', unpack(keys)).err";
+    let reply = replica.run_at(13, &parsed(&["EVAL", script, "0"]));
+    assert_eq!(reply, bulk("ERR reply too large, ask for less at a time"));
+
+    let script = "local text = string.rep('x', 1e6) for n = 1, 99 do \
+                  if type(redis.pcall('publish', 'c', text)) == 'table' then return n end end";
+    let Reply::Published(news, _) = replica.run_at(13, &parsed(&["EVAL", script, "0"])) else {
+        panic!("nothing was published");
+    };
+    assert_eq!(news.len(), 68);
+
+    let element = "e".repeat(1_000_000);
+    (0..280).for_each(|_| drop(replica.run_at(13, &parsed(&["RPUSH", "list", &element]))));
+    let commands = vec![words("LPOP list"); 280];
+    replica.run_at(13, &Command::Together { watched: Vec::new(), commands });
+    assert_eq!(replica.run_at(13, &words("LLEN list")), Reply::Integer(7));
+}
