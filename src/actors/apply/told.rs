@@ -1,13 +1,16 @@
 //! Clients that were told of something to take, and whose commands have not been carried out yet.
 
-use super::waiting::Name;
-use crate::actors::group::event::Call;
+use crate::actors::group::event::{Call, ReplyTo};
 use crate::kv::Words;
+use crate::net::message::UnitId;
 use crate::time::MonoMillis;
 use std::collections::BTreeMap;
 
 /// How long what is there is left to those who were told.
 pub(super) const PATIENCE_MILLIS: u64 = 20;
+
+/// A client, by its router and a unit of it.
+pub(super) type Name = (ReplyTo, UnitId);
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
@@ -39,7 +42,8 @@ impl Told {
             self.clients.remove(&earlier);
         }
         self.clients.insert(self.last, Client { sequel, words, until });
-        call
+        // One that cannot be known would stand behind all who have a place.
+        call.filter(|_| self.numbers.len() == self.clients.len())
     }
 
     /// A unit was carried out: its command, if it was expected.

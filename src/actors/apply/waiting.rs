@@ -6,16 +6,13 @@
 //! - who has waited for longest is told first, and no more are told than would find something;
 //! - what is there is left to those who were [`Told`], until they have come or their time is over.
 
-use super::told::Told;
-use crate::actors::group::event::{Call, ReplyTo, Route};
+use super::told::{Name, Told};
+use crate::actors::group::event::{Call, Route};
 use crate::kv::Words;
-use crate::net::message::{Await, UnitId};
+use crate::net::message::Await;
 use crate::time::{MonoMillis, UnixMillis};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// A client, by the unit with which it waits.
-pub(in crate::actors::apply) type Name = (ReplyTo, UnitId);
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
@@ -245,7 +242,9 @@ impl Waiting {
 mod tests {
     use super::super::told::PATIENCE_MILLIS;
     use super::*;
+    use crate::actors::group::event::ReplyTo;
     use crate::kv::Command;
+    use crate::net::message::UnitId;
 
     const FROM: ReplyTo = ReplyTo::Worker(0);
 
@@ -327,6 +326,10 @@ mod tests {
         assert!(called == [(FROM, UnitId(2))] && calls.is_empty());
         assert!(waiting.pass_over(MonoMillis(PATIENCE_MILLIS)));
         assert_eq!(told(&mut waiting, 1, PATIENCE_MILLIS), [3]);
+        keep(&mut waiting, 4, "BLPOP a 0", 4);
+        waiting.stir(["a".into()]);
+        let (called, calls) = waiting.called(&mut |_, _| true, MonoMillis(PATIENCE_MILLIS));
+        assert!(called == [name(4)] && calls.is_empty(), "nor has it to stand behind others");
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Clients that wait for something to take, as far as the applier is concerned: see [`Waiting`].
 
 use super::super::machine::Machine;
-use super::super::waiting::Name;
+use super::super::told::Name;
 #[cfg(doc)]
 use super::super::waiting::Waiting;
 use super::Applier;

@@ -100,7 +100,8 @@ impl Driver {
         self.freshness.lost();
         out.lead = Some(lead);
         if lead.role == Role::Leader {
-            out.apply.push(ApplyItem::LeadBegan(lead.term));
+            // The machine may have heard another figure from an earlier driver.
+            out.apply.extend([ApplyItem::LeadBegan(lead.term), ApplyItem::Ahead(self.ahead)]);
         }
         if led && lead.role != Role::Leader {
             self.clock.reset();
