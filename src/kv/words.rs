@@ -191,6 +191,15 @@ impl Words {
     }
 }
 
+#[cfg(test)]
+impl Words {
+    /// Of a command whose words stand between spaces.
+    pub(crate) fn of_line(line: &str) -> Self {
+        let words = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes()));
+        Self::new(words.collect()).expect("a command")
+    }
+}
+
 impl PartialEq for Words {
     fn eq(&self, other: &Self) -> bool {
         (&self.words, self.random) == (&other.words, other.random)

@@ -248,19 +248,14 @@ mod tests {
 
     const FROM: ReplyTo = ReplyTo::Worker(0);
 
-    fn words(line: &str) -> Words {
-        let words = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-        Words::new(words).unwrap()
-    }
-
     fn name(unit: u64) -> Name {
         (FROM, UnitId(unit).prelude())
     }
 
     fn keep_as(waiting: &mut Waiting, name: Name, line: &str, since: u64) {
-        let command = Command::Words(words(line));
+        let command = Command::Words(Words::of_line(line));
         let wait = Await { command, since: UnixMillis(since), millis: 1_000 };
-        waiting.keep(name, words(line), &wait, MonoMillis(0));
+        waiting.keep(name, Words::of_line(line), &wait, MonoMillis(0));
     }
 
     fn keep(waiting: &mut Waiting, unit: u64, line: &str, since: u64) {

@@ -153,14 +153,9 @@ mod tests {
 
     const FROM: ReplyTo = ReplyTo::Worker(0);
 
-    fn words(line: &str) -> Words {
-        let words = line.split(' ').map(|word| Bytes::copy_from_slice(word.as_bytes())).collect();
-        Words::new(words).unwrap()
-    }
-
     fn expect(line: &mut Line, unit: u64, command: &str, until: u64) {
         let until = MonoMillis(until);
-        line.expect(Call { to: FROM, unit: UnitId(unit), words: words(command), until });
+        line.expect(Call { to: FROM, unit: UnitId(unit), words: Words::of_line(command), until });
     }
 
     fn passing(act: impl FnOnce(&mut Passed)) -> Vec<u64> {
@@ -170,7 +165,7 @@ mod tests {
     }
 
     fn come(line: &mut Line, unit: u64, command: &str) -> Vec<u64> {
-        let work = Work::Keys(vec![Ask { command: Command::Words(words(command)), session: None }]);
+        let work = Work::Keys(vec![Ask { command: Command::Words(Words::of_line(command)), session: None }]);
         let unit = Unit { id: UnitId(unit), group: GroupId(1), work };
         passing(|passed| line.come(FROM, unit, passed))
     }

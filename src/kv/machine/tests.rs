@@ -250,7 +250,7 @@ fn b(text: &str) -> Bytes {
 
 /// A command on collections, in words apart by blanks.
 fn words(line: &str) -> Command {
-    Command::Words(Words::new(line.split(' ').map(b).collect()).unwrap())
+    Command::Words(Words::of_line(line))
 }
 
 /// A command as the port understands it.

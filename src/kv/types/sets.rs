@@ -5,8 +5,7 @@ use super::arguments::{
     HASH_BYTES, Scan, count, counted, hashed, is, look, natural, positive, syntax,
 };
 use super::samples::{Sample, drawn};
-use super::walk::check_walk;
-use super::walk::element_bytes;
+use super::walk::{check_walk, element_bytes};
 use crate::chance::Chance;
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
