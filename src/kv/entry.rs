@@ -19,8 +19,19 @@ use serde::de::DeserializeOwned;
 
 /// The version of the entries of a feature level, and of later ones up to the next line. All replicas know that level,
 /// and carry commands out as it says.
-const VERSIONS: [(u8, u32); 10] =
-    [(2, 1), (3, 4), (4, 5), (5, 7), (6, 8), (7, 9), (8, 10), (9, 11), (10, 12), (11, 13)];
+const VERSIONS: [(u8, u32); 11] = [
+    (2, 1),
+    (3, 4),
+    (4, 5),
+    (5, 7),
+    (6, 8),
+    (7, 9),
+    (8, 10),
+    (9, 11),
+    (10, 12),
+    (11, 13),
+    (12, 14),
+];
 const NEWEST: u8 = VERSIONS[VERSIONS.len() - 1].0;
 const COMMAND: u8 = 0;
 const SESSION_COMMAND: u8 = 1;

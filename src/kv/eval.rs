@@ -11,10 +11,21 @@ pub const SCRIPT_BYTES_MAX: usize = 1024 * 1024;
 
 /// The first feature level with [`Grammar::Wide`].
 const WIDE_LEVEL: u32 = 10;
+/// The first with [`Grammar::Exact`].
+const EXACT_LEVEL: u32 = 14;
 
-/// By which the entries of a feature level read scripts. What a group has taken, any level reads by the wide one.
+/// By which the entries of a feature level read scripts.
 pub(in crate::kv) fn grammar_of(level: u32) -> Grammar {
-    if level >= WIDE_LEVEL { Grammar::Wide } else { Grammar::Narrow }
+    match level {
+        ..WIDE_LEVEL => Grammar::Narrow,
+        WIDE_LEVEL..EXACT_LEVEL => Grammar::Wide,
+        EXACT_LEVEL.. => Grammar::Exact,
+    }
+}
+
+/// The same for a text that is stored: its size is not judged again.
+pub(in crate::kv) fn grammar_of_stored(level: u32) -> Grammar {
+    grammar_of(level).max(Grammar::Wide)
 }
 
 /// SHA-1 of a script's text: its name.
@@ -165,7 +176,7 @@ mod tests {
     #[test]
     fn the_first_line_may_say_something() {
         let prepared = |text: &str| {
-            Prepared::new(text.as_bytes(), Grammar::Wide).map(|script| script.is_read_only)
+            Prepared::new(text.as_bytes(), Grammar::Exact).map(|script| script.is_read_only)
         };
         assert_eq!(prepared("return 1"), Ok(false));
         assert_eq!(prepared("#!lua\nreturn 1"), Ok(false));
@@ -174,6 +185,6 @@ mod tests {
         {
             assert!(prepared(wrong).is_err(), "{wrong}");
         }
-        assert!(Prepared::new(&vec![b' '; SCRIPT_BYTES_MAX + 1], Grammar::Wide).is_err());
+        assert!(Prepared::new(&vec![b' '; SCRIPT_BYTES_MAX + 1], Grammar::Exact).is_err());
     }
 }

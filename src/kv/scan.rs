@@ -22,7 +22,7 @@
 //! ```
 
 use super::hash::HASH_BITS;
-use crate::database::stored;
+use crate::database::{self, stored};
 use crate::ids::Bucket;
 use bytes::Bytes;
 
@@ -75,6 +75,10 @@ fn hash_mask() -> u64 {
 #[must_use]
 pub fn pattern_in(database: u8, pattern: Option<Bytes>) -> Option<Bytes> {
     match (database, pattern) {
+        // Escaped, its first byte means the same, and begins no mark.
+        (0, Some(pattern)) if database::split(&pattern).0 > 0 => {
+            Some([b"\\", &pattern[..]].concat().into())
+        }
         (0, pattern) => pattern,
         (_, pattern) => Some(stored(database, &pattern.unwrap_or(Bytes::from_static(b"*")))),
     }

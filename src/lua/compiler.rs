@@ -6,6 +6,7 @@
 
 use super::code::{ALL, Constant, Function, Named, Op, Outer, ROW, Register};
 use super::lexer::Answer;
+use super::parser::Grammar;
 use super::tree::{Block, Call, Expression, FunctionBody, Item, Local, Place, Statement};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -16,6 +17,7 @@ const REGISTERS_MAX: usize = 250;
 
 struct Compiler<'a> {
     body: &'a FunctionBody,
+    grammar: Grammar,
     function: Function,
     /// Where each variable is.
     registers: Vec<Register>,
@@ -29,11 +31,15 @@ struct Compiler<'a> {
     line: u32,
 }
 
-pub(super) fn compile(body: &FunctionBody) -> Result<Arc<Function>, (u32, String)> {
+pub(super) fn compile(
+    body: &FunctionBody,
+    grammar: Grammar,
+) -> Result<Arc<Function>, (u32, String)> {
     let mut variables = vec![0; 1 << Register::BITS];
     variables[0] = body.locals.len();
     let mut compiler = Compiler {
         body,
+        grammar,
         function: Function { takes_more: body.takes_more, ..Function::default() },
         registers: vec![0; body.locals.len()],
         variables,
@@ -328,6 +334,20 @@ impl Compiler<'_> {
         }
         let first = self.free;
         self.exactly(values, targets.len())?;
+        for (at, (target, place)) in targets.iter().zip(&places).enumerate() {
+            let (Expression::Index(table, key, _), Some((object, index, _))) = (target, place)
+            else {
+                continue;
+            };
+            for (part, register) in [(table, object), (key, index)] {
+                // Lua copies at once what a later target assigns (`check_conflict`).
+                let Expression::Local(local) = **part else { continue };
+                let is_part = |later: &_| matches!(later, Expression::Local(it) if *it == local);
+                if !targets[at..].iter().any(is_part) {
+                    self.renew(part, *register, values.iter().chain(targets));
+                }
+            }
+        }
         for (at, (target, place)) in targets.iter().zip(places).enumerate().rev() {
             let value = u8::try_from(first + at).expect("registers are few");
             match place {
@@ -346,13 +366,16 @@ impl Compiler<'_> {
             Expression::Index(table, key, line) => {
                 let object = self.operand(table)?;
                 if let Some(field) = self.field(key) {
-                    let value = self.operand(value)?;
+                    let new = self.operand(value)?;
+                    self.renew(table, object, [value]);
                     self.line = *line;
-                    self.emit(Op::SetField(object, field, value));
+                    self.emit(Op::SetField(object, field, new));
                 } else {
-                    let (key, value) = (self.operand(key)?, self.operand(value)?);
+                    let (index, new) = (self.operand(key)?, self.operand(value)?);
+                    self.renew(table, object, [key, value]);
+                    self.renew(key, index, [value]);
                     self.line = *line;
-                    self.emit(Op::SetIndex(object, key, value));
+                    self.emit(Op::SetIndex(object, index, new));
                 }
                 self.named(object, table);
                 Ok(())
@@ -467,6 +490,26 @@ impl Compiler<'_> {
         }
     }
 
+    /// Lua reads a variable when the instruction runs. So one that functions share is read again,
+    /// if what came behind it may have called any.
+    fn renew<'e>(
+        &mut self,
+        value: &Expression,
+        register: Register,
+        behind: impl IntoIterator<Item = &'e Expression>,
+    ) {
+        use Expression::{Bool, Local, Nil, Number, Outer, Text};
+        let is_plain =
+            |value: &_| matches!(value, Nil | Bool(_) | Number(_) | Text(_) | Local(_) | Outer(_));
+        if let Local(local) = value
+            && self.body.locals[*local].is_shared
+            && self.grammar == Grammar::Exact
+            && !behind.into_iter().all(is_plain)
+        {
+            self.emit(Op::GetShared(register, self.registers[*local]));
+        }
+    }
+
     /// The left side of an operator whose result goes to this register: a long chain of them takes no other.
     fn left(&mut self, value: &Expression, to: Register) -> Answer<Register> {
         // That of a variable may still be read by the right side.
@@ -537,9 +580,10 @@ impl Compiler<'_> {
                     self.line = *line;
                     self.emit(Op::Field(to, object, field));
                 } else {
-                    let key = self.operand(key)?;
+                    let index = self.operand(key)?;
+                    self.renew(table, object, [&**key]);
                     self.line = *line;
-                    self.emit(Op::Index(to, object, key));
+                    self.emit(Op::Index(to, object, index));
                 }
                 self.named(object, table);
             }
@@ -574,6 +618,7 @@ impl Compiler<'_> {
             Expression::Length(value, line) => self.one(Op::Length, value, *line, to)?,
             Expression::Arithmetic(kind, one, other, line) => {
                 let (left, right) = (self.left(one, to)?, self.operand(other)?);
+                self.renew(one, left, [&**other]);
                 self.line = *line;
                 self.emit(Op::Arithmetic(*kind, to, left, right));
                 self.named(left, one);
@@ -581,6 +626,7 @@ impl Compiler<'_> {
             }
             Expression::Compare(kind, one, other, line) => {
                 let (left, right) = (self.left(one, to)?, self.operand(other)?);
+                self.renew(one, left, [&**other]);
                 self.line = *line;
                 self.emit(Op::Compare(*kind, to, left, right));
             }
@@ -619,7 +665,7 @@ impl Compiler<'_> {
     }
 
     fn closure(&mut self, body: &FunctionBody, to: Register) -> Answer<()> {
-        let function = compile(body).map_err(|(line, trouble)| {
+        let function = compile(body, self.grammar).map_err(|(line, trouble)| {
             self.line = line;
             trouble
         })?;
@@ -647,8 +693,9 @@ impl Compiler<'_> {
             match item {
                 Item::Field(key, value) => {
                     let before = self.free;
-                    let (key, value) = (self.operand(key)?, self.operand(value)?);
-                    self.emit(Op::SetIndex(table, key, value));
+                    let (index, new) = (self.operand(key)?, self.operand(value)?);
+                    self.renew(key, index, [value]);
+                    self.emit(Op::SetIndex(table, index, new));
                     self.free = before;
                 }
                 Item::Element(value) => {

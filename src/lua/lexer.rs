@@ -28,14 +28,32 @@ pub(super) struct Lexer<'a> {
     text: &'a [u8],
     at: usize,
     pub(super) line: u32,
+    /// A hexadecimal number ends before a sign, also behind `e`.
+    is_exact: bool,
 }
 
 /// What is wrong with a text: what, and near which word.
 pub(super) type Answer<T> = Result<T, String>;
 
+/// A text in which CR, CR LF and LF CR have become LF, as Lua reads them everywhere.
+pub(super) fn with_plain_lines(mut text: &[u8]) -> Vec<u8> {
+    let mut plain = Vec::with_capacity(text.len());
+    loop {
+        let byte;
+        (byte, text) = match text {
+            [] => return plain,
+            [b'\r', b'\n', rest @ ..] | [b'\n', b'\r', rest @ ..] | [b'\r', rest @ ..] => {
+                (b'\n', rest)
+            }
+            [byte, rest @ ..] => (*byte, rest),
+        };
+        plain.push(byte);
+    }
+}
+
 impl<'a> Lexer<'a> {
-    pub(super) fn new(text: &'a [u8]) -> Self {
-        Self { text, at: 0, line: 1 }
+    pub(super) fn new(text: &'a [u8], is_exact: bool) -> Self {
+        Self { text, at: 0, line: 1, is_exact }
     }
 
     fn peek(&self, ahead: usize) -> u8 {
@@ -204,9 +222,10 @@ impl<'a> Lexer<'a> {
     }
 
     fn number(&mut self, from: usize) -> Answer<Token> {
+        let has_exponent = !(self.is_exact && matches!(self.peek(1), b'x' | b'X'));
         loop {
             match self.peek(0) {
-                b'e' | b'E' if matches!(self.peek(1), b'+' | b'-') => self.at += 2,
+                b'e' | b'E' if has_exponent && matches!(self.peek(1), b'+' | b'-') => self.at += 2,
                 b'0'..=b'9' | b'a'..=b'z' | b'A'..=b'Z' | b'_' | b'.' => self.at += 1,
                 _ => break,
             }

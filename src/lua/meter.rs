@@ -18,6 +18,9 @@ pub struct Limits {
     pub effort: u64,
     /// Whether [toil](Meter::toil) counts among them.
     pub counts_toil: bool,
+    /// Whether it runs as in earlier releases, which count less memory and differ from Redis in
+    /// small things. `kv/machine/tests/quirks.rs` has each.
+    pub has_quirks: bool,
     /// Bytes held at a time.
     pub bytes: usize,
 }
@@ -45,8 +48,6 @@ pub(super) trait Part {
 /// See the module's first lines.
 pub struct Meter {
     limits: Limits,
-    /// By which tables place their fields: nobody can choose names that meet.
-    seed: u64,
     steps: Cell<u64>,
     effort: Effort,
     bytes: Cell<usize>,
@@ -58,15 +59,26 @@ pub struct Meter {
     is_clearing: Cell<bool>,
 }
 
+/// Bytes that count until it is dropped.
+pub(super) struct Kept {
+    meter: Rc<Meter>,
+    bytes: usize,
+}
+
+impl Drop for Kept {
+    fn drop(&mut self) {
+        self.meter.release(self.bytes);
+    }
+}
+
 /// Bytes that a step may move.
 const BYTES_PER_STEP: usize = 64;
 const PARTS_MIN: usize = 1024;
 
 impl Meter {
-    pub(super) fn new(limits: Limits, seed: u64) -> Rc<Self> {
+    pub(super) fn new(limits: Limits) -> Rc<Self> {
         Rc::new(Self {
             limits,
-            seed,
             steps: Cell::new(0),
             effort: Effort::default(),
             bytes: Cell::new(0),
@@ -78,8 +90,10 @@ impl Meter {
         })
     }
 
-    pub(super) fn seed(&self) -> u64 {
-        self.seed
+    /// See [`Limits::has_quirks`].
+    #[must_use]
+    pub fn has_quirks(&self) -> bool {
+        self.limits.has_quirks
     }
 
     /// Counts steps.
@@ -124,6 +138,13 @@ impl Meter {
         }
         self.bytes.set(total);
         Ok(())
+    }
+
+    /// Counts bytes that are no value, while the script goes on: it may do the same again meanwhile.
+    pub(super) fn keep(self: &Rc<Self>, bytes: usize) -> Result<Kept, Excess> {
+        let bytes = if self.has_quirks() { 0 } else { bytes };
+        self.hold(bytes)?;
+        Ok(Kept { meter: self.clone(), bytes })
     }
 
     /// Whether there is room for so many bytes.

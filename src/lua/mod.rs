@@ -13,7 +13,7 @@
 //! | `value`, `number`, `meter` | values, numbers as text, what a script uses |
 //! | `library` | what scripts find: `string`, `table`, `cjson`, … |
 //!
-//! What differs from Lua 5.1: there are no coroutines and no `getfenv`; `pairs` goes in the order in which
+//! What differs from Lua 5.1: there are no coroutines, no `getfenv` and no `arg`; `pairs` goes in the order in which
 //! fields came.
 
 mod code;
@@ -30,6 +30,7 @@ mod value;
 mod vm;
 
 pub use meter::{Excess, Limits, Meter};
+pub use number::show as show_number;
 pub use parser::Grammar;
 pub use value::{
     Arguments, Constant, Function, Library, Machine, Native, Run as Call, Table, Text, Trouble,
@@ -62,7 +63,7 @@ impl Script {
     /// # Errors
     /// When it is none.
     pub fn new(text: &[u8]) -> Result<Self, Wrong> {
-        Self::by(Grammar::Wide, text)
+        Self::by(Grammar::Exact, text)
     }
 
     /// The same by this grammar.
@@ -82,7 +83,7 @@ impl Script {
         finish: impl FnOnce(Result<&Value, Trouble>) -> T,
     ) -> T {
         let work = if host.runs_library() { Self::as_library } else { Self::as_script };
-        let meter = Meter::new(run.limits, run.seed);
+        let meter = Meter::new(run.limits);
         let mut vm = match vm::Vm::new(host, meter, run.name, run.seed) {
             Ok(vm) => vm,
             Err(trouble) => return finish(Err(trouble)),
@@ -111,7 +112,7 @@ impl Script {
     fn results(&self, vm: &mut vm::Vm<'_>) -> Result<Vec<Value>, Trouble> {
         let meter = vm.meter().clone();
         vm.globals().fix();
-        let code = Code::load(&meter, &self.0)?;
+        let code = Code::load(&meter, &self.0, None)?;
         let function = Function::made(&meter, Body::Lua(code, Vec::new()))?;
         vm.call(&function, Vec::new())
     }
@@ -140,5 +141,5 @@ pub struct Run<'a> {
 
 fn compile(text: &[u8], grammar: Grammar) -> Result<Arc<code::Function>, Wrong> {
     let wrong = |(line, text)| Wrong { line, text };
-    compiler::compile(&parser::parse(text, grammar).map_err(wrong)?).map_err(wrong)
+    compiler::compile(&parser::parse(text, grammar).map_err(wrong)?, grammar).map_err(wrong)
 }

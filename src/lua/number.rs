@@ -21,7 +21,24 @@ pub(super) fn parse_for(meter: &Meter, text: &[u8]) -> Option<f64> {
             meter.toil(Cost::Digits(QUICK_DIGITS + bits.unsigned_abs() as usize / 3));
         }
     }
-    number
+    if number.is_some() || meter.has_quirks() || text.len() > TEXT_BYTES_MAX {
+        return number;
+    }
+    match text.trim_ascii() {
+        [b'+', b'-', ..] => None,
+        [b'+', word @ ..] | word => named(word),
+    }
+}
+
+/// The number that C reads in a word: `inf`, as Redis writes such a score, or `nan`.
+pub(super) fn named(word: &[u8]) -> Option<f64> {
+    let (sign, name) = word.strip_prefix(b"-").map_or((1.0, word), |name| (-1.0, name));
+    let is = |known: &str| name.eq_ignore_ascii_case(known.as_bytes());
+    if is("inf") || is("infinity") {
+        Some(sign * f64::INFINITY)
+    } else {
+        is("nan").then_some(f64::NAN)
+    }
 }
 
 /// [`show`] for a script that runs.
@@ -61,8 +78,25 @@ pub(super) fn parse(text: &[u8]) -> Option<f64> {
         .map(|number: f64| sign * number)
 }
 
+/// Its bits as a whole number.
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "as in C")]
+pub(super) fn whole(number: f64) -> u64 {
+    if number < 0.0 { (number as i64).cast_unsigned() } else { number as u64 }
+}
+
+/// `^`. Every C library has a `pow` of its own; the replicas need one.
+pub(super) fn power(meter: &Meter, base: f64, exponent: f64) -> f64 {
+    // That one misses some of these by a bit, so that `10^-5` is not `1e-5`. Up to 10^22 is exact.
+    let is_decimal = base == 10.0 && exponent.fract() == 0.0 && (-22.0..0.0).contains(&exponent);
+    if is_decimal && !meter.has_quirks() {
+        return 1.0 / libm::pow(base, -exponent);
+    }
+    libm::pow(base, exponent)
+}
+
 /// As Lua shows it: with 14 digits at most.
-pub(super) fn show(number: f64) -> String {
+#[must_use]
+pub fn show(number: f64) -> String {
     general(number, SHOWN_DIGITS, false)
 }
 

@@ -1,11 +1,12 @@
 //! The grammar of Lua 5.1, and whose each variable is.
 
 use super::code::{Arithmetic, Comparison};
-use super::lexer::{Answer, Lexer, Token};
+use super::lexer::{Answer, Lexer, Token, with_plain_lines};
 use super::tree::{
     Block, Call, Expression, FunctionBody, Item, Local, Outer, Place, Statement, Variable,
 };
 use bytes::Bytes;
+use std::collections::BTreeMap;
 
 /// Blocks and expressions inside each other: Lua allows as many.
 const DEPTH_MAX: usize = 200;
@@ -35,14 +36,16 @@ const BINARY: [(&str, u8, u8); 15] = [
 ];
 const UNARY: u8 = 8;
 
-/// Which scripts are taken. What both take means the same.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// Which scripts are taken, and what they mean. All but the last are how earlier releases read.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Grammar {
-    /// Each statement has the limit on the parts of an expression to itself.
-    #[default]
-    Wide,
-    /// Statements that follow each other share it, so 200 calls are too many: as earlier releases read.
+    /// Statements that follow each other share the limit on the parts of an expression, so 200 calls are too many.
     Narrow,
+    /// Each has it to itself. What both take means the same.
+    Wide,
+    /// As in Lua, CR ends a line, `0xE-1` is a difference, and `n + f()` sees what `f` has done to `n`.
+    #[default]
+    Exact,
 }
 
 struct Scope {
@@ -61,6 +64,8 @@ struct Parser<'a> {
     line: u32,
     last_line: u32,
     scopes: Vec<Scope>,
+    /// What can be seen in all of them, by name: scope and variable, the innermost last.
+    named: BTreeMap<Bytes, Vec<(usize, Local)>>,
     depth: usize,
     /// Of the highest expression that was read since this was looked at last: who goes through it goes as deep.
     height: usize,
@@ -68,14 +73,17 @@ struct Parser<'a> {
 
 /// Reads a script; what is wrong with it comes with the line.
 pub(super) fn parse(text: &[u8], grammar: Grammar) -> Result<FunctionBody, (u32, String)> {
+    let is_exact = grammar == Grammar::Exact;
+    let plain = (is_exact && text.contains(&b'\r')).then(|| with_plain_lines(text));
     let mut parser = Parser {
-        lexer: Lexer::new(text),
+        lexer: Lexer::new(plain.as_deref().unwrap_or(text), is_exact),
         grammar,
         token: Token::End,
         ahead: None,
         line: 1,
         last_line: 1,
         scopes: Vec::new(),
+        named: BTreeMap::new(),
         depth: 0,
         height: 0,
     };
@@ -181,6 +189,7 @@ impl Parser<'_> {
     }
 
     fn close(&mut self) -> FunctionBody {
+        self.hide(0);
         self.scopes.pop().expect("it was opened").body
     }
 
@@ -198,27 +207,45 @@ impl Parser<'_> {
         Ok(scope.body.locals.len() - 1)
     }
 
+    /// These variables can be seen from now on.
+    fn show(&mut self, variables: &[Local]) {
+        let level = self.scopes.len() - 1;
+        let Scope { body, seen, .. } = &mut self.scopes[level];
+        seen.extend(variables);
+        for local in variables {
+            self.named.entry(body.locals[*local].name.clone()).or_default().push((level, *local));
+        }
+    }
+
+    /// Of the present function only so many can still be seen.
+    fn hide(&mut self, left: usize) {
+        let Scope { body, seen, .. } = self.scopes.last_mut().expect("the script is one");
+        for local in seen.drain(left..) {
+            self.named.get_mut(&body.locals[local].name).and_then(Vec::pop);
+        }
+    }
+
     fn find(&mut self, name: Bytes) -> Answer<Expression> {
-        let line = self.last_line;
-        Ok(match self.place(&name, self.scopes.len())? {
-            Some(Place::Local(local)) => Expression::Local(local),
-            Some(Place::Outer(number)) => Expression::Outer(number),
-            None => Expression::Global(name, line),
+        let Some(&home) = self.named.get(&name).and_then(|homes| homes.last()) else {
+            return Ok(Expression::Global(name, self.last_line));
+        };
+        Ok(match self.place(&name, home, self.scopes.len() - 1)? {
+            Place::Local(local) => Expression::Local(local),
+            Place::Outer(number) => Expression::Outer(number),
         })
     }
 
-    /// Where the function below this many scopes finds a variable.
-    fn place(&mut self, name: &Bytes, scopes: usize) -> Answer<Option<Place>> {
-        let Some(level) = scopes.checked_sub(1) else { return Ok(None) };
-        let Scope { body, seen, .. } = &self.scopes[level];
-        let local = seen.iter().rev().find(|local| body.locals[**local].name == *name);
-        if let Some(local) = local {
-            return Ok(Some(Place::Local(*local)));
+    /// Where the function of this scope finds a variable.
+    fn place(&mut self, name: &Bytes, home: (usize, Local), level: usize) -> Answer<Place> {
+        if level == home.0 {
+            return Ok(Place::Local(home.1));
         }
+        let numbered = |number| Place::Outer(u8::try_from(number).expect("there are few"));
+        let body = &self.scopes[level].body;
         if let Some(number) = body.outer.iter().position(|outer| outer.name == *name) {
-            return Ok(u8::try_from(number).ok().map(Place::Outer));
+            return Ok(numbered(number));
         }
-        let Some(place) = self.place(name, level)? else { return Ok(None) };
+        let place = self.place(name, home, level - 1)?;
         if let Place::Local(local) = place {
             self.scopes[level - 1].body.locals[local].is_shared = true;
         }
@@ -227,13 +254,13 @@ impl Parser<'_> {
             return Err(format!("function has more than {OUTER_MAX} upvalues"));
         }
         outer.push(Outer { name: name.clone(), place });
-        Ok(u8::try_from(outer.len() - 1).ok().map(Place::Outer))
+        Ok(numbered(outer.len() - 1))
     }
 
     fn block(&mut self) -> Answer<Block> {
         let seen = self.scope().seen.len();
         let block = self.open_block()?;
-        self.scope().seen.truncate(seen);
+        self.hide(seen);
         Ok(block)
     }
 
@@ -244,7 +271,7 @@ impl Parser<'_> {
         while self.token != Token::End && !ends.iter().any(|end| self.is(end)) {
             let is_last = self.is("return") || self.is("break");
             let before = self.height;
-            if self.grammar == Grammar::Wide {
+            if self.grammar >= Grammar::Wide {
                 self.height = 0;
             }
             block.push(self.deeper(Self::statement)?);
@@ -293,7 +320,7 @@ impl Parser<'_> {
                 self.scope().loops -= 1;
                 self.expect_end("until", "repeat", line)?;
                 let condition = self.expression()?;
-                self.scope().seen.truncate(seen);
+                self.hide(seen);
                 Statement::Repeat(block, condition)
             }
             "function" => self.named_function(line)?,
@@ -345,9 +372,9 @@ impl Parser<'_> {
             self.expect("do")?;
             let seen = self.scope().seen.len();
             let variable = self.declare(names.remove(0))?;
-            self.scope().seen.push(variable);
+            self.show(&[variable]);
             let block = self.loop_block()?;
-            self.scope().seen.truncate(seen);
+            self.hide(seen);
             self.expect_end("end", "for", line)?;
             return Ok(Statement::For(variable, Box::new([start, end, step]), block, line));
         }
@@ -363,9 +390,9 @@ impl Parser<'_> {
         let seen = self.scope().seen.len();
         let variables =
             names.into_iter().map(|name| self.declare(name)).collect::<Answer<Vec<_>>>()?;
-        self.scope().seen.extend(&variables);
+        self.show(&variables);
         let block = self.loop_block()?;
-        self.scope().seen.truncate(seen);
+        self.hide(seen);
         self.expect_end("end", "for", line)?;
         Ok(Statement::Each(variables, values, block, line))
     }
@@ -395,7 +422,7 @@ impl Parser<'_> {
         if self.take("function")? {
             let name = self.name()?;
             let variable = self.declare(name)?;
-            self.scope().seen.push(variable);
+            self.show(&[variable]);
             return Ok(Statement::LocalFunction(variable, Box::new(self.function(false, line)?)));
         }
         let mut names = vec![self.name()?];
@@ -405,7 +432,7 @@ impl Parser<'_> {
         let values = if self.take("=")? { self.expressions()? } else { Vec::new() };
         let variables =
             names.into_iter().map(|name| self.declare(name)).collect::<Answer<Vec<_>>>()?;
-        self.scope().seen.extend(&variables);
+        self.show(&variables);
         Ok(Statement::Local(variables, values))
     }
 
@@ -631,7 +658,7 @@ impl Parser<'_> {
         self.expect(")")?;
         let parameters =
             names.into_iter().map(|name| self.declare(name)).collect::<Answer<Vec<_>>>()?;
-        self.scope().seen.extend(&parameters);
+        self.show(&parameters);
         let block = self.block()?;
         self.expect_end("end", "function", line)?;
         self.rise()?;

@@ -19,8 +19,13 @@ impl Host for Alone {
     }
 }
 
-const LIMITS: Limits =
-    Limits { steps: 5_000_000, effort: 50_000_000, counts_toil: true, bytes: 16 * 1024 * 1024 };
+const LIMITS: Limits = Limits {
+    steps: 5_000_000,
+    effort: 50_000_000,
+    counts_toil: true,
+    has_quirks: false,
+    bytes: 16 * 1024 * 1024,
+};
 
 fn run(text: &str) -> Result<String, String> {
     run_within(LIMITS, text)
@@ -502,4 +507,21 @@ fn what_one_step_goes_through_counts() {
         });
         assert_eq!([without, with], ["1", "it ran for too long"], "{script}");
     }
+}
+
+#[test]
+fn a_name_means_the_innermost_variable_that_can_be_seen() {
+    check(&[
+        ("local a = 1 local a = a + 1 do local a = 5 end return a", "2"),
+        (
+            "local a = 1 local function f(a) return function() return a end end return f(7)() + a",
+            "8",
+        ),
+        (
+            "local a = 1 return (function() local b = a local a = 4 return (function() return a + b end)() end)()",
+            "5",
+        ),
+        ("local function f(ARGV) end for ARGV = 1, 2 do end return ARGV[1]", "one"),
+        ("local n = 0 repeat local n = 3 until n == 3 return n", "0"),
+    ]);
 }

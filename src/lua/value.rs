@@ -3,16 +3,17 @@
 mod table;
 
 use super::code;
-use super::meter::{Excess, Meter, Part};
+use super::meter::{Excess, Kept, Meter, Part};
 use super::number;
 use crate::effort::Cost;
 use bytes::Bytes;
+use foldhash::fast::RandomState;
+use indexmap::IndexMap;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
-pub use table::Table;
 
 /// A value.
 #[derive(Clone, Debug, Default)]
@@ -134,6 +135,28 @@ impl PartialEq for Text {
         Rc::ptr_eq(&self.0, &other.0) || self.0.bytes == other.0.bytes
     }
 }
+
+/// A table: elements from 1 on in a list, the other fields in the order in which they came.
+#[derive(Clone)]
+pub struct Table(Rc<TableBody>);
+
+struct TableBody {
+    name: u64,
+    meter: Rc<Meter>,
+    is_fixed: Cell<bool>,
+    bytes: Cell<usize>,
+    meta: RefCell<Option<Table>>,
+    list: RefCell<Vec<Value>>,
+    /// Their order does not depend on the hash. With `FixedState` some texts collide at any seed.
+    fields: RefCell<IndexMap<Key, Value, RandomState>>,
+    /// Fields that are nil.
+    gone: Cell<usize>,
+    /// The list has been so long, and no field within that has got a value since.
+    reach: Cell<usize>,
+}
+
+#[derive(Clone, Debug)]
+struct Key(Value);
 
 /// What a function of ours gets.
 #[derive(Debug)]
@@ -267,6 +290,8 @@ pub(super) struct Code {
     /// Bytes that are counted for texts which are not made yet.
     unmade: Cell<usize>,
     functions: RefCell<Vec<Option<Rc<Code>>>>,
+    /// What the instructions take, if the script has made them itself.
+    kept: Option<Rc<Kept>>,
     meter: Rc<Meter>,
 }
 
@@ -274,6 +299,7 @@ impl Code {
     pub(super) fn load(
         meter: &Rc<Meter>,
         function: &Arc<code::Function>,
+        kept: Option<Rc<Kept>>,
     ) -> Result<Rc<Self>, Excess> {
         let bytes = function.text_bytes + function.texts * TEXT_BYTES;
         meter.hold(bytes)?;
@@ -282,6 +308,7 @@ impl Code {
             constants: function.constants.iter().map(|_| OnceCell::new()).collect(),
             unmade: Cell::new(bytes),
             functions: RefCell::new(vec![None; function.functions.len()]),
+            kept,
             meter: meter.clone(),
         }))
     }
@@ -302,7 +329,7 @@ impl Code {
         if let Some(code) = &self.functions.borrow()[number] {
             return Ok(code.clone());
         }
-        let code = Self::load(&self.meter, &self.function.functions[number])?;
+        let code = Self::load(&self.meter, &self.function.functions[number], self.kept.clone())?;
         self.functions.borrow_mut()[number] = Some(code.clone());
         Ok(code)
     }

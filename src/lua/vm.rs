@@ -32,7 +32,7 @@ pub trait Host {
 
     /// By which `load` and `loadstring` read.
     fn grammar(&self) -> Grammar {
-        Grammar::Wide
+        Grammar::Exact
     }
 
     /// Whether the script finds none of Lua's variables, and fails on a field that a library lacks.
@@ -246,7 +246,7 @@ impl<'h> Vm<'h> {
                     Op::Arithmetic(kind, to, one, other) => {
                         register!(to) = match (&register!(one), &register!(other)) {
                             (Value::Number(one), Value::Number(other)) => {
-                                Value::Number(calculated(kind, *one, *other))
+                                Value::Number(calculated(&self.meter, kind, *one, *other))
                             }
                             _ => self.calculate(kind, base, one, other)?,
                         };
@@ -545,6 +545,10 @@ impl Machine for Vm<'_> {
         // What it becomes is larger than the text, and is counted before it is there.
         self.meter.walk(text.len() * 64)?;
         self.meter.has_room(text.len() * 64)?;
+        let kept = Rc::new(self.meter.keep(text.len() * 64)?);
+        if !self.meter.has_quirks() {
+            self.meter.spend(Cost::Elements(text.len()));
+        }
         let function = super::compile(text, self.host.grammar()).map_err(|trouble| {
             let first = String::from_utf8_lossy(
                 text.split(|byte| *byte == b'\n').next().unwrap_or_default(),
@@ -553,7 +557,7 @@ impl Machine for Vm<'_> {
             let more = if shown.len() < text.len() { "..." } else { "" };
             Trouble::Text(format!("[string \"{shown}{more}\"]:{}: {}", trouble.line, trouble.text))
         })?;
-        let code = Code::load(&self.meter, &function)?;
+        let code = Code::load(&self.meter, &function, Some(kept))?;
         Ok(Function::made(&self.meter, Body::Lua(code, Vec::new()))?)
     }
 }

@@ -20,9 +20,10 @@
 //! | 11 | entries of version 9; `Work::Piece` for every read of a collection, `Reply::Begins`, `Shape::Lists`, `Text`; bounds for LPOS, XINFO STREAM and large samples; intersections and ZUNION go through sets side by side; SCAN passes over buckets without keys of its database; a limit for a script's effort, and `Command::IncrByDecimal` within it; a way out in the error of COPY and RENAME |
 //! | 12 | entries of version 10; what one step of a script goes through counts as effort; a script's map or set is not cut short; no script is begun behind two of its entry that were ended; ERR for a script that writes too much; sessions keep replies to reads; nothing overtakes a command that waits for a bucket; a flush looks at no forgotten row; EXEC that needs all keys is refused whole; popped values keep marks; XREADGROUP of one stream twice |
 //! | 13 | entries of version 11; inner nodes of trees are cut into pairs at least; an entry removes as many nodes of dead trees as it adds; a watched key changes when its time is over; a flush pays for watches; a script stays known when it is learnt; limits of ZRANGESTORE, and of SORT for short elements; ranges of sorted sets are removed in portions; limits for the replies of an entry's writes, for pops of short elements, and for a script's messages and MGET |
+//! | 14 | entries of version 12; Lua without [quirks](crate::lua::Limits::has_quirks), by [`Grammar::Exact`](crate::lua::Grammar::Exact); a script's error is cut short; no PUBLISH in a read-only script; scripts need the right to read for HINCRBY and its kin; patterns of database 0 reach no other; RANDOMKEY passes over other databases; FLUSHDB of up to 100,000 keys is one entry |
 
 /// The newest level that this program knows.
-pub const LEVEL_NEWEST: u32 = 13;
+pub const LEVEL_NEWEST: u32 = 14;
 /// The level from which on large rows are packed on disk (`store::state`).
 pub const PACKED_LEVEL: u32 = 2;
 /// The level from which on there are users and settings, and nodes tell each other which keys change.

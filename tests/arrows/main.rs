@@ -64,6 +64,9 @@ const WORDS_FORBIDDEN: &[&str] = &[
     "thread_local",
 ];
 
+/// One file may say one of them: the order of an `IndexMap` does not depend on its hash.
+const WORD_ALLOWED: (&str, &str) = ("lua/value.rs", "RandomState");
+
 /// Beginnings of paths that do not occur there.
 const PATHS_FORBIDDEN: &[&str] = &[
     "std::time",
@@ -245,7 +248,9 @@ impl File<'_> {
 
     fn check_thinking(&self, tokens: &[Token], wrong: &mut Vec<String>) {
         let folder = self.folder();
-        for token in tokens.iter().filter(|token| WORDS_FORBIDDEN.contains(&token.text.as_str())) {
+        let is_forbidden =
+            |word: &str| WORDS_FORBIDDEN.contains(&word) && (self.name, word) != WORD_ALLOWED;
+        for token in tokens.iter().filter(|token| is_forbidden(&token.text)) {
             self.complain(token.line, &format!("{folder} does without {}", token.text), wrong);
         }
         for (line, path) in paths(tokens) {

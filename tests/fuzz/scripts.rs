@@ -5,8 +5,13 @@ use bytes::Bytes;
 use eraft::lua::{Host, Limits, Meter, Run, Script, Trouble, Value};
 use std::rc::Rc;
 
-const LIMITS: Limits =
-    Limits { steps: 200_000, effort: 3_000_000, counts_toil: true, bytes: 4 * 1024 * 1024 };
+const LIMITS: Limits = Limits {
+    steps: 200_000,
+    effort: 3_000_000,
+    counts_toil: true,
+    has_quirks: false,
+    bytes: 4 * 1024 * 1024,
+};
 
 /// Valid ones, of all that the language and its library have.
 const SCRIPTS: [&str; 14] = [

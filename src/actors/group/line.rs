@@ -165,7 +165,10 @@ mod tests {
     }
 
     fn come(line: &mut Line, unit: u64, command: &str) -> Vec<u64> {
-        let work = Work::Keys(vec![Ask { command: Command::Words(Words::of_line(command)), session: None }]);
+        let work = Work::Keys(vec![Ask {
+            command: Command::Words(Words::of_line(command)),
+            session: None,
+        }]);
         let unit = Unit { id: UnitId(unit), group: GroupId(1), work };
         passing(|passed| line.come(FROM, unit, passed))
     }

@@ -88,10 +88,10 @@ impl Denial {
 const IN_SCRIPT: &str = "ACL failure in script: ";
 
 /// The places of a command's keys, each with how it is used.
-pub(super) fn keys(found: Found, words: &[Bytes]) -> impl Iterator<Item = (usize, u8)> {
+pub(super) fn keys(level: u32, found: Found, words: &[Bytes]) -> impl Iterator<Item = (usize, u8)> {
     let spec = found.spec();
     spec.keys.iter().filter(|keys| !keys.flags.contains(&"not_key")).flat_map(move |keys| {
-        let uses = spec.key_uses(keys, words).iter().fold(0, |uses, flag| match *flag {
+        let uses = spec.key_uses(level, keys, words).iter().fold(0, |uses, flag| match *flag {
             "access" => uses | READ,
             "insert" | "update" | "delete" => uses | WRITE,
             _ => uses,

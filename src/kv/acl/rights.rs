@@ -4,6 +4,7 @@ use super::needs::Denial;
 use super::selector::Selector;
 use crate::kv::spec::Found;
 use crate::kv::{ClusterWide, Reply, Topic};
+use crate::shard::LEVEL_NEWEST;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -37,9 +38,19 @@ impl Rights {
     /// # Errors
     /// Why it is not allowed.
     pub fn check(&self, found: Found, words: &[Bytes]) -> Result<(), Denial> {
-        let Err(mut nearest) = self.root.check(found, words) else { return Ok(()) };
+        self.check_at(LEVEL_NEWEST, found, words)
+    }
+
+    /// The same as scripts are judged at this feature level.
+    pub(in crate::kv) fn check_at(
+        &self,
+        level: u32,
+        found: Found,
+        words: &[Bytes],
+    ) -> Result<(), Denial> {
+        let Err(mut nearest) = self.root.check(level, found, words) else { return Ok(()) };
         for selector in &self.others {
-            let Err(denial) = selector.check(found, words) else { return Ok(()) };
+            let Err(denial) = selector.check(level, found, words) else { return Ok(()) };
             nearest = nearest.max(denial);
         }
         Err(nearest)

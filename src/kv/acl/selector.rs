@@ -95,12 +95,12 @@ impl Selector {
     }
 
     /// Judges a command.
-    pub(super) fn check(&self, found: Found, words: &[Bytes]) -> Result<(), Denial> {
+    pub(super) fn check(&self, level: u32, found: Found, words: &[Bytes]) -> Result<(), Denial> {
         if !self.has_command(found, words) {
             return Err(Denial::Command(found.full_name()));
         }
         let lacks_key = |(place, uses): &(usize, u8)| !self.has_key(&words[*place], *uses);
-        if let Some((place, _)) = needs::keys(found, words).find(lacks_key) {
+        if let Some((place, _)) = needs::keys(level, found, words).find(lacks_key) {
             return Err(Denial::Key(place, words[place].clone()));
         }
         let is_pattern = found.command.id == Name::PSubscribe;

@@ -13,10 +13,12 @@ use crate::rows::Rows;
 use crate::time::UnixMillis;
 use bytes::Bytes;
 
-/// FLUSHDB forgets so many keys at a time, if it cannot forget whole buckets.
-const FORGOTTEN_MAX: usize = 10_000;
-/// Within a transaction or a script it forgets all at once, if there are no more.
+/// FLUSHDB forgets all keys at once, if there are no more.
 const FLUSHED_MAX: u64 = 100_000;
+/// Below this feature level it does so only within a transaction or a script.
+const FLUSHED_LEVEL: u32 = 14;
+/// Else it forgets so many at a time, if it cannot forget whole buckets.
+const FORGOTTEN_MAX: usize = 10_000;
 /// From this feature level on a transaction that needs all keys and cannot have them does nothing.
 const WHOLE_LEVEL: u32 = 12;
 
@@ -75,7 +77,13 @@ impl Machine {
                 self.swap_databases(rows, [*one, *other])
             }
             Command::FlushDatabase { database } if *database < DATABASES => {
-                self.forget_database(rows, *database, FORGOTTEN_MAX)
+                let is_at_once = self.budget.level() >= FLUSHED_LEVEL
+                    && self.db_sizes()[usize::from(*database)] <= FLUSHED_MAX;
+                self.forget_database(
+                    rows,
+                    *database,
+                    if is_at_once { usize::MAX } else { FORGOTTEN_MAX },
+                )
             }
             Command::Move { from, to } => match self.rename(rows, from, to, true) {
                 Err(Fault::Refused(_)) => Ok(Reply::flag(false)),

@@ -145,7 +145,9 @@ impl Machine {
         self.serves(eval)?;
         self.runaways.admit(command, self.budget.level())?;
         let prepared = match command {
-            Command::Call { function, .. } => self.functions.find(function, false)?,
+            Command::Call { function, .. } => {
+                self.functions.find(function, false, self.budget.level())?
+            }
             _ => self.scripts.take(eval, self.budget.level())?,
         };
         self.work.set(0);
@@ -167,7 +169,9 @@ impl Machine {
         self.serves(eval)?;
         self.runaways.admit(command, self.budget.level())?;
         let prepared = match command {
-            Command::Call { function, .. } => self.functions.find(function, true)?,
+            Command::Call { function, .. } => {
+                self.functions.find(function, true, self.budget.level())?
+            }
             _ => self.scripts.find(eval, self.budget.level())?,
         };
         self.work.set(0);

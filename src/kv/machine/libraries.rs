@@ -4,7 +4,7 @@
 use super::fault::{Answer, OpenError};
 use super::layout::Layout;
 use super::state::Machine;
-use crate::kv::eval::{NO_WRITES, Prepared, grammar_of};
+use crate::kv::eval::{NO_WRITES, Prepared, grammar_of, grammar_of_stored};
 use crate::kv::functions::{FunctionCommand, LIBRARIES_BYTES_MAX, Libraries, Policy, no_library};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::script::library::{RESTORE_STEPS_MAX, compile, load};
@@ -25,7 +25,7 @@ const ALL_STEPS_LEVEL: u32 = 8;
 pub(super) struct Functions {
     pub(super) libraries: Libraries,
     /// Those that were called here, by name.
-    compiled: RefCell<BTreeMap<Bytes, Script>>,
+    compiled: RefCell<BTreeMap<(Bytes, Grammar), Script>>,
 }
 
 impl Functions {
@@ -37,7 +37,12 @@ impl Functions {
     }
 
     /// The function of this name, for FCALL or `FCALL_RO`.
-    pub(super) fn find(&self, name: &[u8], only_reads: bool) -> Result<Prepared, ReplyError> {
+    pub(super) fn find(
+        &self,
+        name: &[u8],
+        only_reads: bool,
+        level: u32,
+    ) -> Result<Prepared, ReplyError> {
         let found = self.libraries.find(name);
         let (name, library, function) =
             found.ok_or_else(|| ReplyError::err("Function not found"))?;
@@ -47,9 +52,10 @@ impl Functions {
                 "Can not execute a script with write flag using *_ro command.",
             ));
         }
-        let script = match self.compiled.borrow_mut().entry(name.clone()) {
+        let grammar = grammar_of_stored(level);
+        let script = match self.compiled.borrow_mut().entry((name.clone(), grammar)) {
             Entry::Occupied(known) => known.get().clone(),
-            Entry::Vacant(new) => new.insert(compile(&library.text, Grammar::Wide)?.1).clone(),
+            Entry::Vacant(new) => new.insert(compile(&library.text, grammar)?.1).clone(),
         };
         Ok(Prepared { script, is_read_only, function: Some(function.name.clone()) })
     }

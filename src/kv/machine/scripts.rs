@@ -7,7 +7,9 @@ use super::fault::{Answer, OpenError};
 use super::layout::Layout;
 use super::state::{Machine, Programs};
 use crate::codec;
-use crate::kv::eval::{Digest, Eval, Prepared, SCRIPT_BYTES_MAX, ScriptCommand, grammar_of};
+use crate::kv::eval::{
+    Digest, Eval, Prepared, SCRIPT_BYTES_MAX, ScriptCommand, grammar_of, grammar_of_stored,
+};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::lua::Grammar;
 use crate::rows::Rows;
@@ -37,13 +39,15 @@ struct Known {
     place: u64,
     was_used: bool,
     text: Bytes,
-    /// Read when it first runs here.
-    prepared: OnceLock<Result<Prepared, ReplyError>>,
+    /// Read when it first runs here: by the earlier grammar, and by the present one.
+    prepared: [OnceLock<Result<Prepared, ReplyError>>; 2],
 }
 
 impl Known {
-    fn prepared(&self) -> Result<Prepared, ReplyError> {
-        self.prepared.get_or_init(|| Prepared::new(&self.text, Grammar::Wide)).clone()
+    fn prepared(&self, level: u32) -> Result<Prepared, ReplyError> {
+        let grammar = grammar_of_stored(level);
+        let prepared = &self.prepared[usize::from(grammar == Grammar::Exact)];
+        prepared.get_or_init(|| Prepared::new(&self.text, grammar)).clone()
     }
 }
 
@@ -82,7 +86,7 @@ impl Scripts {
     fn insert(&mut self, name: Digest, place: u64, was_used: bool, text: Bytes) {
         self.bytes += text.len();
         self.row.insert(place, name);
-        self.known.insert(name, Known { place, was_used, text, prepared: OnceLock::new() });
+        self.known.insert(name, Known { place, was_used, text, prepared: Default::default() });
     }
 
     fn end(&self) -> u64 {
@@ -119,7 +123,7 @@ impl Scripts {
             self.learn(eval.name, text, level);
             return Ok(prepared);
         }
-        self.used(eval.name).prepared()
+        self.used(eval.name).prepared(level)
     }
 
     /// One that is known has been of use.
@@ -133,7 +137,7 @@ impl Scripts {
 
     pub(super) fn find(&self, eval: &Eval, level: u32) -> Result<Prepared, ReplyError> {
         match (self.known.get(&eval.name), &eval.text) {
-            (Some(known), _) => known.prepared(),
+            (Some(known), _) => known.prepared(level),
             (None, Some(text)) => Prepared::new(text, grammar_of(level)),
             (None, None) => Err(unknown()),
         }
@@ -166,7 +170,7 @@ impl Machine {
                 // Some clients load their scripts with every connection, or pipeline.
                 let (name, level) = (Digest::of(text), self.budget.level());
                 if let Some(known) = self.scripts.known.get(&name) {
-                    known.prepared()?;
+                    known.prepared(level)?;
                     if level >= NEWCOMER_LEVEL {
                         self.scripts.used(name);
                     }

@@ -16,6 +16,7 @@ mod move_drive;
 mod moves;
 mod notices;
 mod order;
+mod quirks;
 mod replay;
 mod runaways;
 mod scan;

@@ -26,8 +26,12 @@ use std::ops::ControlFlow;
 const ROW_STEPS: u64 = 20;
 /// Rows that RANDOMKEY looks at until one has not expired.
 const RANDOM_LOOKS_MAX: usize = 1_000;
+/// So many keys of other databases count as one of those.
+const OTHERS_PER_LOOK: usize = 100;
 /// From this feature level on a page passes over buckets that have keys of other databases only.
 const PASSING_LEVEL: u32 = 11;
+/// From this one on a pattern of database 0 names no other, and RANDOMKEY passes over keys of others.
+const APART_LEVEL: u32 = 14;
 
 impl Machine {
     /// Refuses what concerns all keys if other groups have some.
@@ -49,7 +53,8 @@ impl Machine {
     ) -> Answer {
         self.check_whole()?;
         let page = |cursor, count, pattern: Option<Bytes>, kind| {
-            let pattern = pattern_in(database, pattern);
+            let is_as_it_came = database == 0 && self.budget.level() < APART_LEVEL;
+            let pattern = if is_as_it_came { pattern } else { pattern_in(database, pattern) };
             let page = ScanPage { cursor, until: BUCKETS, count, pattern, kind };
             match self.scan(rows, &page)? {
                 Reply::Array(mut parts) => match (parts.pop(), parts.pop()) {
@@ -199,23 +204,27 @@ impl Machine {
             .chain((chosen..usize::from(BUCKETS)).chain(0..chosen).map(|bucket| (bucket, 0)));
         let (mut looks, mut found) = (0, None);
         let states = self.buckets.states();
+        let is_apart = self.budget.level() >= APART_LEVEL;
         let filled = |state: &BucketState| state.ownership.is_served() && state.keys > 0;
         for (bucket, hash) in places.filter(|(bucket, _)| filled(&states[*bucket])) {
             let name = Bucket(u16::try_from(bucket).expect("a bucket below 16,384"));
+            if is_apart && self.keys_of(name, database) == 0 {
+                continue;
+            }
             self.walk(rows, (name, states[bucket]), hash, |_, key, live| {
-                looks += 1;
                 let (home, key) = database::split(key);
+                looks += if home == database || !is_apart { OTHERS_PER_LOOK } else { 1 };
                 let is_one = home == database && live.is_some();
                 if is_one {
                     found = Some(Reply::Bulk(Bytes::copy_from_slice(key)));
                 }
-                if is_one || looks >= RANDOM_LOOKS_MAX {
+                if is_one || looks >= RANDOM_LOOKS_MAX * OTHERS_PER_LOOK {
                     ControlFlow::Break(())
                 } else {
                     ControlFlow::Continue(())
                 }
             })?;
-            if found.is_some() || looks >= RANDOM_LOOKS_MAX {
+            if found.is_some() || looks >= RANDOM_LOOKS_MAX * OTHERS_PER_LOOK {
                 break;
             }
         }

@@ -12,14 +12,14 @@ pub(in crate::kv) fn introspect(found: Resolved, arguments: &[Bytes], level: u32
     let is_known = |found: &Found| found.command.level.max(found.spec().level) <= level;
     let all = || Found::all().filter(is_known);
     let named = |name: &Bytes| Found::by_full_name(name).filter(is_known);
+    let info = |found: Found| found.info(level);
     let rest = &arguments[arguments.len().min(2)..];
     let reply = match found.subcommand.map(|subcommand| subcommand.name) {
-        None => Reply::Array(all().map(Found::info).collect()),
+        None => Reply::Array(all().map(info).collect()),
         Some("count") => Reply::Integer(i64::try_from(all().count()).unwrap_or(i64::MAX)),
-        Some("info") if rest.is_empty() => Reply::Array(all().map(Found::info).collect()),
+        Some("info") if rest.is_empty() => Reply::Array(all().map(info).collect()),
         Some("info") => {
-            let info = |name: &Bytes| named(name).map_or(Reply::Nil, Found::info);
-            Reply::Array(rest.iter().map(info).collect())
+            Reply::Array(rest.iter().map(|name| named(name).map_or(Reply::Nil, info)).collect())
         }
         Some("docs") if rest.is_empty() => Reply::Map(all().map(Found::docs).collect()),
         Some("docs") => {
@@ -28,11 +28,11 @@ pub(in crate::kv) fn introspect(found: Resolved, arguments: &[Bytes], level: u32
         }
         Some("list") => list(rest, &is_known)?,
         Some("getkeys") => {
-            Reply::Array(keys(rest, &named)?.into_iter().map(|(key, _)| key).collect())
+            Reply::Array(keys(rest, &named, level)?.into_iter().map(|(key, _)| key).collect())
         }
         Some("getkeysandflags") => {
             let with_flags = |(key, flags)| Reply::Array(vec![key, flags]);
-            Reply::Array(keys(rest, &named)?.into_iter().map(with_flags).collect())
+            Reply::Array(keys(rest, &named, level)?.into_iter().map(with_flags).collect())
         }
         Some(_) => help(found.command),
     };
@@ -64,7 +64,11 @@ fn list(rest: &[Bytes], is_known: &dyn Fn(&Found) -> bool) -> Answer<Reply> {
 }
 
 /// The keys of a command given in words, each with its flags.
-fn keys(words: &[Bytes], named: &dyn Fn(&Bytes) -> Option<Found>) -> Answer<Vec<(Reply, Reply)>> {
+fn keys(
+    words: &[Bytes],
+    named: &dyn Fn(&Bytes) -> Option<Found>,
+    level: u32,
+) -> Answer<Vec<(Reply, Reply)>> {
     let invalid = || ReplyError::err("Invalid command specified");
     let name = words.first().ok_or_else(invalid)?;
     let mut found = named(name).filter(|found| found.subcommand.is_none());
@@ -82,7 +86,7 @@ fn keys(words: &[Bytes], named: &dyn Fn(&Bytes) -> Option<Found>) -> Answer<Vec<
         return Err(ReplyError::err(text));
     }
     let positions = spec.keys.iter().flat_map(|keys| {
-        let flags = key_flags(spec.key_uses(keys, words));
+        let flags = key_flags(spec.key_uses(level, keys, words));
         keys.positions(words).map(move |position| (position, flags.clone()))
     });
     Ok(positions.map(|(at, flags)| (Reply::Bulk(words[at].clone()), flags)).collect())

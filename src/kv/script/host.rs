@@ -15,7 +15,7 @@ use crate::kv::parse::{self, ConnectionCommand, Parsed, ServerCommand, across, c
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::{Found, Name, Spec, flag, lacks_subcommand, lookup, lookup_subcommand};
 use crate::kv::{News, decimal, number};
-use crate::lua::{Grammar, Host, Library, Meter, Text, Trouble, Value};
+use crate::lua::{Grammar, Host, Library, Meter, Text, Trouble, Value, show_number};
 use bytes::Bytes;
 use std::cell::Cell;
 use std::rc::Rc;
@@ -30,6 +30,8 @@ const CALLS_LEVEL: u32 = 9;
 const RENEWED_LEVEL: u32 = 11;
 /// From this one on its messages, and the parts of an MGET, need room as a reply does.
 const ROOM_LEVEL: u32 = 13;
+/// From this one on a message counts as a write, as in Redis: a read may be repeated.
+const QUIET_LEVEL: u32 = 14;
 
 /// See the module's first lines.
 pub(super) struct Redis<'a> {
@@ -123,9 +125,13 @@ impl<'a> Redis<'a> {
             return Err(not_allowed());
         }
         if let Some(rights) = self.rights {
-            rights.check(found, words).map_err(|denial| denial.in_script(rights.user()))?;
+            let checked = rights.check_at(self.keeper.level(), found, words);
+            checked.map_err(|denial| denial.in_script(rights.user()))?;
         }
-        if self.is_read_only && found.spec().is(flag::WRITE) {
+        let is_message = matches!(spec.id, Name::Publish | Name::SPublish);
+        let writes =
+            found.spec().is(flag::WRITE) || is_message && self.keeper.level() >= QUIET_LEVEL;
+        if self.is_read_only && writes {
             return Err(ReplyError::err("Write commands are not allowed from read-only scripts."));
         }
         Ok(found)
@@ -199,7 +205,8 @@ impl<'a> Redis<'a> {
     /// Whether the user may send this command.
     fn is_allowed(&self, words: &[Bytes]) -> bool {
         let Some(rights) = self.rights else { return true };
-        parse::resolve(words).is_ok_and(|found| rights.check(found, words).is_ok())
+        parse::resolve(words)
+            .is_ok_and(|found| rights.check_at(self.keeper.level(), found, words).is_ok())
     }
 
     fn one(&mut self, mut command: Command) -> Result<Reply, ReplyError> {
@@ -344,7 +351,10 @@ impl Host for Redis<'_> {
                 maker.error(&ReplyError::err("wrong number or type of arguments"))?
             }
             ("sha1hex", [value]) => {
-                let text = word(meter, value).unwrap_or_default();
+                let text = match value {
+                    Value::Number(number) if !meter.has_quirks() => show_number(*number).into(),
+                    value => word(meter, value).unwrap_or_default(),
+                };
                 meter.walk(text.len() * 16)?;
                 maker.text(Digest::of(&text).to_string())?
             }

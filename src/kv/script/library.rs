@@ -58,11 +58,12 @@ fn name_of(line: &str) -> Result<Bytes, String> {
 /// Refuses a library that asks for more than [`BARE_REDIS`] while it loads; all other faults are left
 /// to [`load`]. That one shows it all of Lua, and must go on so: logs and rows hold such libraries.
 pub(in crate::kv) fn check(text: &[u8]) -> Result<(), ReplyError> {
-    let Ok((_, script)) = compile(text, Grammar::Wide) else { return Ok(()) };
+    let Ok((_, script)) = compile(text, Grammar::Exact) else { return Ok(()) };
     let mut loading = Loading { is_bare: true, ..Loading::default() };
     let limits = Limits { steps: CHECK_STEPS + text.len() as u64, ..LOAD_LIMITS };
     let run = Run { name: FUNCTION_SOURCE, lists: &[], seed: 0, limits };
-    match script.run(&mut loading, &run, |result| result.err().map(told)) {
+    match script.run(&mut loading, &run, |result| result.err().map(|trouble| told(trouble, limits)))
+    {
         Some((why, _)) if why.contains("nonexistent global variable") => Err(not_registered(&why)),
         _ => Ok(()),
     }
@@ -79,7 +80,7 @@ pub(in crate::kv) fn load(
     let run = Run { name: FUNCTION_SOURCE, lists: &[], seed: 0, limits };
     let trouble = script.run(&mut loading, &run, |result| match result.err()? {
         Trouble::Excess(excess) => Some(format!("ERR FUNCTION LOAD timeout: {excess}")),
-        trouble => Some(told(trouble).0),
+        trouble => Some(told(trouble, limits).0),
     });
     if let Some(trouble) = trouble {
         return Err(not_registered(&trouble));
@@ -145,7 +146,7 @@ mod tests {
         let text = Bytes::from("#!lua name=l\nredis.register_function('f', math.floor)");
         assert!(check(&text).is_err());
         assert!(
-            load(&text, &compile(&text, Grammar::Wide).unwrap().1, crate::shard::LEVEL_NEWEST)
+            load(&text, &compile(&text, Grammar::Exact).unwrap().1, crate::shard::LEVEL_NEWEST)
                 .is_ok()
         );
     }

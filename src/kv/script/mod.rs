@@ -21,12 +21,20 @@ use values::Shown;
 /// What a script may take. These numbers are part of the replicated state machine. So many steps take a fifth of a
 /// second if they are plain ones, and so much effort about three seconds; a client waits ten for its answer. The
 /// groups of an apply thread wait meanwhile.
-const LIMITS: Limits =
-    Limits { steps: 20_000_000, effort: 300_000_000, counts_toil: true, bytes: 64 * 1024 * 1024 };
+const LIMITS: Limits = Limits {
+    steps: 20_000_000,
+    effort: 300_000_000,
+    counts_toil: true,
+    has_quirks: false,
+    bytes: 64 * 1024 * 1024,
+};
 /// The first feature level at which effort has a limit.
 const EFFORT_LEVEL: u32 = 11;
 /// The first at which [toil](crate::lua::Meter::toil) counts.
 const TOIL_LEVEL: u32 = 12;
+/// The first without [quirks](Limits::has_quirks), and with a limit for the text of an error.
+const MENDED_LEVEL: u32 = 14;
+const ERROR_BYTES_MAX: usize = 64 * 1024;
 
 /// The first feature level with [`Reply::BigNumber`].
 const BIG_NUMBERS_LEVEL: u32 = 8;
@@ -81,12 +89,13 @@ pub(in crate::kv) fn run(
     let answer = prepared.script.run(&mut redis, &run, |result| match result {
         Ok(value) => {
             let (is_resp3, tells_excess) = (speaks_resp3.get(), limits.counts_toil);
-            Shown { is_resp3, has_big_numbers, tells_excess, room }.of(value)
+            let counts_mended = !limits.has_quirks;
+            Shown { is_resp3, has_big_numbers, tells_excess, counts_mended, room }.of(value)
         }
         Err(trouble) => {
             ran_away = matches!(trouble, Trouble::Excess(_));
             let function = prepared.function.as_ref().map(|name| name.escape_ascii().to_string());
-            Err(ended(&function.unwrap_or_else(|| eval.name.to_string()), run.name, trouble))
+            Err(ended(&function.unwrap_or_else(|| eval.name.to_string()), &run, trouble))
         }
     });
     let Redis { damage, news, .. } = redis;
@@ -103,24 +112,24 @@ pub(in crate::kv) fn run(
 /// These limits as the entries of a feature level have them.
 fn at_level(limits: Limits, level: u32) -> Limits {
     let effort = if level >= EFFORT_LEVEL { limits.effort } else { u64::MAX };
-    Limits { effort, counts_toil: level >= TOIL_LEVEL, ..limits }
+    Limits { effort, counts_toil: level >= TOIL_LEVEL, has_quirks: level < MENDED_LEVEL, ..limits }
 }
 
 /// The text of an error, and its line.
-fn told(trouble: Trouble) -> (String, Option<u32>) {
+fn told(trouble: Trouble, limits: Limits) -> (String, Option<u32>) {
+    let most = if limits.has_quirks { usize::MAX } else { ERROR_BYTES_MAX };
+    let cut = |text: &[u8]| String::from_utf8_lossy(&text[..text.len().min(most)]).into_owned();
     match trouble {
         Trouble::Error(Value::Table(table), line) => {
             let error = match table.field("err") {
-                Ok(Value::Text(text)) => String::from_utf8_lossy(text.bytes()).into_owned(),
+                Ok(Value::Text(text)) => cut(text.bytes()),
                 _ => "ERR unknown error".to_owned(),
             };
             (error, line)
         }
-        Trouble::Error(Value::Text(text), line) => {
-            (format!("ERR {}", String::from_utf8_lossy(text.bytes())), line)
-        }
+        Trouble::Error(Value::Text(text), line) => (format!("ERR {}", cut(text.bytes())), line),
         Trouble::Error(value, line) => (format!("ERR {}", value.kind()), line),
-        Trouble::Text(text) => (format!("ERR {text}"), None),
+        Trouble::Text(text) => (format!("ERR {}", cut(text.as_bytes())), None),
         Trouble::Excess(excess) => {
             let text = format!(
                 "ERR the script was ended: {excess}. What it had written stays. Let it do less at a time"
@@ -131,9 +140,9 @@ fn told(trouble: Trouble) -> (String, Option<u32>) {
 }
 
 /// What the client is told of a script that failed.
-fn ended(name: &str, source: &str, trouble: Trouble) -> ReplyError {
-    let (text, line) = told(trouble);
-    let at = line.map_or_else(String::new, |line| format!(", on @{source}:{line}"));
+fn ended(name: &str, run: &Run<'_>, trouble: Trouble) -> ReplyError {
+    let (text, line) = told(trouble, run.limits);
+    let at = line.map_or_else(String::new, |line| format!(", on @{}:{line}", run.name));
     let whole = format!("{text} script: {name}{at}.");
     match whole.split_once(' ') {
         Some((code, text)) => ReplyError::new(code, text),

@@ -113,6 +113,8 @@ pub(super) struct Shown {
     pub(super) has_big_numbers: bool,
     /// A map or set for which the script has no steps left is an error. Earlier levels cut it short.
     pub(super) tells_excess: bool,
+    /// A line that is no UTF-8 counts as it is sent. Earlier levels count it as it came.
+    pub(super) counts_mended: bool,
     /// Bytes that it may have.
     pub(super) room: usize,
 }
@@ -146,12 +148,20 @@ impl Shown {
         })
     }
 
+    /// The text of an error or a status, if there is room for it.
+    fn line(&mut self, text: &Text) -> Result<String, ReplyError> {
+        self.take(text.bytes().len())?;
+        let line = String::from_utf8_lossy(text.bytes()).into_owned();
+        if self.counts_mended && line.len() > text.bytes().len() {
+            self.take(line.len() - text.bytes().len())?;
+        }
+        Ok(line)
+    }
+
     fn table(&mut self, table: &Table, depth: usize) -> Result<Reply, ReplyError> {
         let field = |name| table.field(name).unwrap_or_default();
-        let line = |text: &Text| String::from_utf8_lossy(text.bytes()).into_owned();
         if let Value::Text(text) = field("err") {
-            self.take(text.bytes().len())?;
-            let line = line(&text);
+            let line = self.line(&text)?;
             let line = line.strip_prefix('-').unwrap_or(&line).trim_end_matches(['\r', '\n']);
             return Ok(match line.split_once(' ') {
                 Some((code, text)) => ReplyError::new(code, text).into(),
@@ -159,24 +169,22 @@ impl Shown {
             });
         }
         if let Value::Text(text) = field("ok") {
-            self.take(text.bytes().len())?;
-            return Ok(Reply::Status(line(&text)));
+            return Ok(Reply::Status(self.line(&text)?));
         }
         if let Value::Number(number) = field("double") {
             return Ok(Reply::Double(number));
         }
         if let Value::Text(text) = field("big_number") {
-            self.take(text.bytes().len())?;
             if self.has_big_numbers {
-                return Ok(Reply::BigNumber(line(&text).replace(['\r', '\n'], " ")));
+                return Ok(Reply::BigNumber(self.line(&text)?.replace(['\r', '\n'], " ")));
             }
+            self.take(text.bytes().len())?;
             return Ok(Reply::Bulk(text.bytes().clone()));
         }
         if let Value::Table(verbatim) = field("verbatim_string")
             && let Ok(Value::Text(text)) = verbatim.field("string")
         {
-            self.take(text.bytes().len())?;
-            return Ok(Reply::Verbatim(line(&text)));
+            return Ok(Reply::Verbatim(self.line(&text)?));
         }
         if let Value::Table(map) = field("map") {
             let mut pairs = Vec::new();

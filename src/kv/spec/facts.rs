@@ -6,6 +6,9 @@ use crate::kv::keys::Run;
 use crate::kv::number;
 use bytes::Bytes;
 
+/// From this feature level on HINCRBY and its kin count as reading their keys.
+const READERS_LEVEL: u32 = 14;
+
 /// Names a command. One per row of the table; subcommands are named by their text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[expect(missing_docs, reason = "each is the command of that name")]
@@ -330,7 +333,7 @@ impl Spec {
 
     /// What a command given in words does with these of its keys.
     #[must_use]
-    pub fn key_uses(&self, keys: &KeySpec, words: &[Bytes]) -> &'static [&'static str] {
+    pub fn key_uses(&self, level: u32, keys: &KeySpec, words: &[Bytes]) -> &'static [&'static str] {
         let has = |from, option: &[u8]| {
             words.iter().skip(from).any(|word| word.eq_ignore_ascii_case(option))
         };
@@ -338,6 +341,15 @@ impl Spec {
             "set" if !has(3, b"GET") => &["OW", "update"],
             "bitfield" if !has(2, b"SET") && !has(2, b"INCRBY") => &["RO", "access"],
             "set" | "bitfield" => &["RW", "access", "update"],
+            _ => self.key_flags(level, keys),
+        }
+    }
+
+    /// How such keys are used, as scripts of this feature level know it.
+    pub(super) fn key_flags(&self, level: u32, keys: &KeySpec) -> &'static [&'static str] {
+        match self.name {
+            "hincrby" | "hincrbyfloat" | "zincrby" if level < READERS_LEVEL => &["RW", "update"],
+            "smismember" if level < READERS_LEVEL => &["RO"],
             _ => keys.flags,
         }
     }

@@ -78,10 +78,11 @@ impl Found {
         }
     }
 
-    /// What `COMMAND` and `COMMAND INFO` say of it.
+    /// What `COMMAND` and `COMMAND INFO` say of it at a feature level.
     #[must_use]
-    pub fn info(self) -> Reply {
+    pub fn info(self, level: u32) -> Reply {
         let spec = self.spec();
+        let key_spec = |keys| key_spec(keys, spec.key_flags(level, keys));
         let (first, last, step) = spec.key_range();
         Reply::Array(vec![
             Reply::text(self.full_name()),
@@ -94,7 +95,7 @@ impl Found {
             Reply::Set(spec.tips.iter().map(|tip| Reply::text(*tip)).collect()),
             Reply::Set(spec.keys.iter().map(key_spec).collect()),
             // Redis gives a set if there are none, else an array.
-            match self.subcommands().map(Self::info).collect::<Vec<_>>() {
+            match self.subcommands().map(|one| one.info(level)).collect::<Vec<_>>() {
                 none if none.is_empty() => Reply::Set(none),
                 some => Reply::Array(some),
             },
@@ -143,7 +144,7 @@ pub fn help(container: &Spec) -> Reply {
     Reply::Array(lines)
 }
 
-fn key_spec(spec: &KeySpec) -> Reply {
+fn key_spec(spec: &KeySpec, flags: &[&str]) -> Reply {
     let first = Reply::Integer(spec.first.into());
     let (search, place) = match spec.behind {
         Some(word) => {
@@ -170,7 +171,7 @@ fn key_spec(spec: &KeySpec) -> Reply {
         facts.push(field("notes", Reply::text(spec.notes)));
     }
     facts.extend([
-        field("flags", key_flags(spec.flags)),
+        field("flags", key_flags(flags)),
         field("begin_search", typed(search, place)),
         field("find_keys", find),
     ]);
@@ -204,14 +205,16 @@ mod tests {
 
     #[test]
     fn the_info_of_a_command_has_ten_parts_in_order() {
-        let Reply::Array(parts) = Found::by_full_name(b"mset").unwrap().info() else { panic!() };
+        let Reply::Array(parts) = Found::by_full_name(b"mset").unwrap().info(1) else { panic!() };
         assert_eq!(parts.len(), 10);
         assert_eq!(parts[0], Reply::text("mset"));
         assert_eq!(parts[1], Reply::Integer(-3));
         assert_eq!(parts[2], statuses(["write".into(), "denyoom".into()]));
         assert_eq!(parts[3..6], [Reply::Integer(1), Reply::Integer(-1), Reply::Integer(2)]);
         assert_eq!(parts[6], statuses(["@write".into(), "@string".into(), "@slow".into()]));
-        let Reply::Array(client) = Found::by_full_name(b"client").unwrap().info() else { panic!() };
+        let Reply::Array(client) = Found::by_full_name(b"client").unwrap().info(1) else {
+            panic!()
+        };
         let Reply::Array(subcommands) = &client[9] else { panic!() };
         let Reply::Array(subcommand) = &subcommands[0] else { panic!() };
         assert_eq!(subcommand[0], Reply::text("client|caching"));

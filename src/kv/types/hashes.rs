@@ -23,6 +23,7 @@ const REDRAW_LEVEL: u32 = 8;
 const READ: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RO", "access"])];
 const LENGTH: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RO"])];
 const UPDATE: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RW", "update"])];
+const COUNT_UP: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RW", "access", "update"])];
 const DELETE: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RW", "delete"])];
 const CHANGING: &[&str] = &["nondeterministic_output"];
 const ANY_ORDER: &[&str] = &["nondeterministic_output_order"];
@@ -39,9 +40,9 @@ pub(in crate::kv) const COMMANDS: &[Spec] = &[
     hash("hget", 3, READONLY | FAST, hget).keys(READ).since("2.0.0", "Reads a field."),
     hash("hgetall", 2, READONLY, hgetall).keys(READ).flows().since("2.0.0", "Reads all fields and values.")
         .costs("O(N) for N fields").tips(ANY_ORDER),
-    hash("hincrby", 4, WRITE | DENYOOM | FAST, hincrby).keys(UPDATE)
+    hash("hincrby", 4, WRITE | DENYOOM | FAST, hincrby).keys(COUNT_UP)
         .since("2.0.0", "Adds an amount to a field; a missing one counts as 0."),
-    hash("hincrbyfloat", 4, WRITE | DENYOOM | FAST, hincrbyfloat).keys(UPDATE)
+    hash("hincrbyfloat", 4, WRITE | DENYOOM | FAST, hincrbyfloat).keys(COUNT_UP)
         .since("2.6.0", "Adds a fraction to a field; a missing one counts as 0."),
     hash("hkeys", 2, READONLY, hkeys).keys(READ).flows().since("2.0.0", "Lists the fields.")
         .costs("O(N) for N fields").tips(ANY_ORDER),

@@ -53,7 +53,7 @@ pub(in crate::kv) const COMMANDS: &[Spec] = &[
     set("sismember", 3, READONLY | FAST, sismember).keys(LENGTH).since("1.0.0", "Whether it is a member."),
     set("smembers", 2, READONLY, smembers).keys(READ).flows().since("1.0.0", "Lists the members.")
         .costs("O(N) for N members").tips(ANY_ORDER),
-    set("smismember", -3, READONLY | FAST, smismember).keys(LENGTH)
+    set("smismember", -3, READONLY | FAST, smismember).keys(READ)
         .since("6.2.0", "Whether each is a member.").costs("O(N) for N members"),
     set("smove", 4, WRITE | FAST, smove).keys(MOVE).since("1.0.0", "Moves a member to another set."),
     set("spop", -2, WRITE | FAST, spop).keys(TAKE).since("1.0.0", "Takes out members by chance.")

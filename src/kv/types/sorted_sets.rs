@@ -23,6 +23,7 @@ use flag::{BLOCKING, DENYOOM, FAST, MOVABLE_KEYS, READONLY, WRITE};
 const READ: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RO", "access"])];
 const LENGTH: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RO"])];
 const UPDATE: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RW", "update"])];
+const COUNT_UP: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RW", "access", "update"])];
 const DELETE: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RW", "delete"])];
 const TAKE: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RW", "access", "delete"])];
 const SOURCES: &[KeySpec] = &[KeySpec::counted(1, &["RO", "access"])];
@@ -60,7 +61,7 @@ pub(in crate::kv) const COMMANDS: &[Spec] = &[
         .since("6.2.0", "What the first set has and no other."),
     sorted("zdiffstore", -4, WRITE | DENYOOM | MOVABLE_KEYS, zdiffstore).keys(STORE).costs(OF_ALL)
         .since("6.2.0", "Stores what the first set has and no other."),
-    sorted("zincrby", 4, WRITE | DENYOOM | FAST, zincrby).keys(UPDATE).since("1.2.0", "Adds to a score."),
+    sorted("zincrby", 4, WRITE | DENYOOM | FAST, zincrby).keys(COUNT_UP).since("1.2.0", "Adds to a score."),
     sorted("zinter", -3, READONLY | MOVABLE_KEYS, zinter).keys(SOURCES).flows().costs(OF_ALL)
         .since("6.2.0", "What all sets have."),
     sorted("zintercard", -3, READONLY | MOVABLE_KEYS, zintercard).keys(SOURCES).flows().costs(OF_ALL)

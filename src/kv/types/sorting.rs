@@ -21,6 +21,8 @@ const SOURCE: KeySpec = KeySpec::new(1, 0, 1, &["RO", "access"]);
 const TARGET: KeySpec = KeySpec::next_to("STORE", 2, &["OW", "update"]);
 /// From this feature level on a second STORE is refused, and DESC turns an unsorted list round.
 const STRICT_LEVEL: u32 = 7;
+/// From this one on a pattern of database 0 names no key of another.
+const APART_LEVEL: u32 = 14;
 /// A long reply takes elements of about so many bytes at a time into the hand.
 const SOME_BYTES: usize = 64 * 1024;
 const CATEGORIES: u32 = category::SET | category::SORTED_SET | category::LIST | category::DANGEROUS;
@@ -411,7 +413,8 @@ fn looked_up(
         None => (behind, None),
     };
     let name = Bytes::from([before, element, behind].concat());
-    let (entry, ground) = match keys.open(&stored(home, &name)) {
+    let name = stored(home, &name);
+    let (entry, ground) = match keys.open(&name) {
         // Nobody can tell beforehand which keys a pattern names.
         Err(Fault::Elsewhere(_)) => {
             let text = "a key that a pattern of SORT names belongs to another group: give it the same {tag}";
@@ -419,6 +422,9 @@ fn looked_up(
         }
         opened => opened?,
     };
+    if split(&name).0 != home && ground.level() >= APART_LEVEL {
+        return Ok(None);
+    }
     match (entry.value(), field) {
         (Some(value), None) => value.text(ground).map(Text::whole).transpose(),
         (Some(Value::Collection(held)), Some(field)) if held.kind() == Kind::Hash => {

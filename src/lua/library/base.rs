@@ -175,7 +175,10 @@ fn load(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
     let source = arguments.any(0)?;
     let mut whole = Vec::new();
     loop {
-        match machine.call(&source, Vec::new())?.into_iter().next() {
+        let kept = machine.meter().keep(whole.len())?;
+        let mut results = machine.call(&source, Vec::new())?.into_iter();
+        drop(kept);
+        match results.next() {
             Some(Value::Text(part)) if !part.bytes().is_empty() => {
                 machine.meter().has_room(whole.len() + part.bytes().len())?;
                 machine.meter().toil(Cost::Search(part.bytes().len()));
@@ -232,7 +235,11 @@ fn xpcall(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
             Ok(results)
         }
         Err(trouble) => {
-            let value = caught(machine, trouble)?;
+            let value = match trouble {
+                // Redis unwraps the error of a command in `pcall` alone.
+                Trouble::Error(value, _) if !machine.meter().has_quirks() => value,
+                trouble => caught(machine, trouble)?,
+            };
             let mut results = machine.call(&handler, vec![value])?;
             results.insert(0, Value::Bool(false));
             Ok(results)
@@ -271,8 +278,16 @@ fn tonumber(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
     let text = arguments.text(0)?;
     machine.meter().toil(Cost::Scan(text.len()));
     let text = String::from_utf8_lossy(&text).trim().to_ascii_lowercase();
-    let digits = text.strip_prefix("0x").filter(|_| base == 16).unwrap_or(&text);
-    let number = u64::from_str_radix(digits, base).ok();
+    // As `strtoul`: too much is the most, and what is negative wraps.
+    let is_as_c = !machine.meter().has_quirks();
+    let negative = text.strip_prefix('-').filter(|_| is_as_c);
+    let digits = negative.unwrap_or(&text);
+    let digits = digits.strip_prefix("0x").filter(|_| base == 16).unwrap_or(digits);
+    let is_number = || !digits.is_empty() && digits.chars().all(|digit| digit.is_digit(base));
+    let number = match u64::from_str_radix(digits, base) {
+        Ok(number) => Some(if negative.is_some() { number.wrapping_neg() } else { number }),
+        Err(_) => (is_as_c && is_number()).then_some(u64::MAX),
+    };
     Ok(vec![number.map_or(Value::Nil, |number| Value::Number(number as f64))])
 }
 

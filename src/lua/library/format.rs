@@ -73,6 +73,11 @@ impl Spec {
         (letter, at): (u8, usize),
         result: &mut Vec<u8>,
     ) -> Result<(), Trouble> {
+        let has_quirks = machine.meter().has_quirks();
+        let unsigned = || match has_quirks {
+            true => arguments.integer(at).map(i64::cast_unsigned),
+            false => arguments.number(at).map(number::whole),
+        };
         match letter {
             b'c' => {
                 #[expect(
@@ -87,10 +92,10 @@ impl Spec {
                 let value = arguments.integer(at)?;
                 self.digits(self.sign(value < 0), &value.unsigned_abs().to_string(), result);
             }
-            b'u' => self.digits("", &arguments.integer(at)?.cast_unsigned().to_string(), result),
-            b'o' => self.digits("", &format!("{:o}", arguments.integer(at)?), result),
-            b'x' => self.digits(self.mark("0x"), &format!("{:x}", arguments.integer(at)?), result),
-            b'X' => self.digits(self.mark("0X"), &format!("{:X}", arguments.integer(at)?), result),
+            b'u' => self.digits("", &unsigned()?.to_string(), result),
+            b'o' => self.digits("", &format!("{:o}", unsigned()?), result),
+            b'x' => self.digits(self.mark("0x"), &format!("{:x}", unsigned()?), result),
+            b'X' => self.digits(self.mark("0X"), &format!("{:X}", unsigned()?), result),
             b'e' | b'E' | b'f' | b'g' | b'G' => {
                 let value = arguments.number(at)?;
                 number::weigh(machine.meter(), value);
@@ -107,6 +112,7 @@ impl Spec {
             }
             b's' => {
                 let value = arguments.any(at)?;
+                let _kept = machine.meter().keep(result.len())?;
                 // Lua 5.1 takes texts and numbers alone; what has a text of its own is welcome, too.
                 let Value::Text(value) = shown(machine, &value)? else {
                     return Err("'tostring' must return a string to 'format'".into());

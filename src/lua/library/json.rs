@@ -497,13 +497,5 @@ impl Reader<'_> {
 
 /// As C reads it: also `inf` and `nan`.
 fn number(meter: &Meter, word: &[u8]) -> Option<f64> {
-    number::parse_for(meter, word).or_else(|| {
-        let word = std::str::from_utf8(word).ok()?.to_ascii_lowercase();
-        let (sign, name) = word.strip_prefix('-').map_or((1.0, word.as_str()), |name| (-1.0, name));
-        match name {
-            "inf" | "infinity" => Some(sign * f64::INFINITY),
-            "nan" => Some(f64::NAN),
-            _ => None,
-        }
-    })
+    number::parse_for(meter, word).or_else(|| number::named(word))
 }

@@ -71,7 +71,13 @@ pub(super) static FUNCTIONS: &[Native] = &[
             Ok(vec![Value::Number(number.trunc()), Value::Number(rest)])
         },
     },
-    of_two!("pow", libm::pow),
+    Native {
+        name: "pow",
+        run: |machine, arguments| {
+            let (base, exponent) = (arguments.number(0)?, arguments.number(1)?);
+            Ok(vec![Value::Number(crate::lua::number::power(machine.meter(), base, exponent))])
+        },
+    },
     of_one!("rad", |number| number * (std::f64::consts::PI / 180.0)),
     Native { name: "random", run: random },
     Native {

@@ -125,7 +125,7 @@ fn write_table(
         key = next;
     }
     #[expect(clippy::float_cmp, reason = "both are whole")]
-    let is_list = is_list && fields > 0 && most == fields as f64;
+    let is_list = is_list && most == fields as f64 && (fields > 0 || !machine.meter().has_quirks());
     if is_list {
         head(packed, fields, (0x90, 16), [0, 0xdc, 0xdd]);
         return (1..=fields).try_for_each(|at| {

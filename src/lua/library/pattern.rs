@@ -327,7 +327,9 @@ fn is_in(byte: u8, mut set: &[u8]) -> bool {
 /// `find`
 pub(super) fn searched(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
     let (text, pattern) = (arguments.text(0)?, arguments.text(1)?);
-    let Some(from) = start(&arguments, text.len())? else { return Ok(vec![Value::Nil]) };
+    let Some(from) = start(machine.meter(), &arguments, text.len())? else {
+        return Ok(vec![Value::Nil]);
+    };
     machine.meter().walk(pattern.len())?;
     machine.meter().toil(Cost::Pairs(pattern.len()));
     let is_plain =
@@ -351,11 +353,11 @@ fn ends(from: usize, to: usize) -> Vec<Value> {
     vec![Value::Number((from + 1) as f64), Value::Number(to as f64)]
 }
 
-/// Where to begin; `None` behind the text.
-fn start(arguments: &Arguments, length: usize) -> Result<Option<usize>, Trouble> {
+/// Where to begin: at the end, if that is behind the text. With quirks nowhere then.
+fn start(meter: &Meter, arguments: &Arguments, length: usize) -> Result<Option<usize>, Trouble> {
     let from = arguments.integer_or(2, 1)?;
     let behind = i64::try_from(length + 1).unwrap_or(i64::MAX);
-    Ok((from <= behind).then(|| place(from, length).max(1) - 1))
+    Ok((from <= behind || !meter.has_quirks()).then(|| place(from, length).max(1) - 1))
 }
 
 fn plain(meter: &Meter, text: &[u8], wanted: &[u8], from: usize) -> Result<Option<usize>, Trouble> {
@@ -380,7 +382,9 @@ fn plain(meter: &Meter, text: &[u8], wanted: &[u8], from: usize) -> Result<Optio
 /// `match`
 pub(super) fn matched(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
     let (text, pattern) = (arguments.text(0)?, arguments.text(1)?);
-    let Some(from) = start(&arguments, text.len())? else { return Ok(vec![Value::Nil]) };
+    let Some(from) = start(machine.meter(), &arguments, text.len())? else {
+        return Ok(vec![Value::Nil]);
+    };
     let mut matcher = Matcher::new(machine.meter(), &text, &pattern);
     match matcher.search(from, pattern.first() == Some(&b'^'))? {
         Some(whole) => matcher.found(machine, whole),
@@ -471,10 +475,12 @@ fn replace(
     let value = match by {
         Value::Table(_) => {
             let key = matcher.capture(machine, 0, whole)?;
+            let _kept = machine.meter().keep(result.len())?;
             machine.index(by, &key)?
         }
         Value::Function(_) | Value::Native(_) => {
             let captures = matcher.found(machine, whole)?;
+            let _kept = machine.meter().keep(result.len())?;
             machine.call(by, captures)?.into_iter().next().unwrap_or_default()
         }
         Value::Text(text) => return written(machine, matcher, whole, text.bytes(), result),

@@ -3,6 +3,7 @@
 use super::arguments::{Answer, text};
 use crate::effort::Cost;
 use crate::lua::number;
+use crate::lua::number::whole;
 use crate::lua::value::{Arguments, Machine, Native, Text, Trouble, Value};
 
 /// The largest number, bytes.
@@ -134,12 +135,6 @@ fn pack(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
         at += usize::from(option != b'x');
     }
     Ok(vec![text(machine, packed)?])
-}
-
-/// Its bits as a whole number.
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "as in C")]
-fn whole(number: f64) -> u64 {
-    if number < 0.0 { (number as i64).cast_unsigned() } else { number as u64 }
 }
 
 fn unpack(machine: &mut dyn Machine, arguments: Arguments) -> Answer {

@@ -99,11 +99,13 @@ fn insert(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
     };
     if (1..end).contains(&place) {
         machine.meter().step((end - place).unsigned_abs() / 8)?;
-        // Room for one more, and then it goes to its place.
+        // Room for one more, and then it goes to its place. Fields that follow join the list, and stay.
+        let longer = table.len() + 1;
         table.set(at(end), Value::Bool(true))?;
         let from = usize::try_from(place - 1).unwrap_or(0);
+        let to = if machine.meter().has_quirks() { table.len() } else { longer };
         table.with_list(|list| {
-            list[from..].rotate_right(1);
+            list[from..to].rotate_right(1);
             list[from] = value;
         })?;
         table.trim();

@@ -1,10 +1,8 @@
-//! A table: elements from 1 on in a list, the other fields in the order in which they came.
+//! What a table does: its keys, its list and its fields, and how they count.
 
-use super::{TABLE_BYTES, Text, Trouble, Value};
+use super::{Key, TABLE_BYTES, Table, TableBody, Text, Trouble, Value};
 use crate::effort::Cost;
 use crate::lua::meter::{Excess, Meter, Part};
-use foldhash::fast::FixedState;
-use indexmap::IndexMap;
 use std::cell::{Cell, RefCell};
 use std::fmt;
 use std::hash::{Hash, Hasher};
@@ -14,25 +12,6 @@ const ELEMENT_BYTES: usize = 16;
 const FIELD_BYTES: usize = 56;
 /// Elements that are nil, and passed over in a step.
 const HOLES_PER_STEP: u64 = 8;
-
-/// See the module's first lines.
-#[derive(Clone)]
-pub struct Table(Rc<TableBody>);
-
-struct TableBody {
-    name: u64,
-    meter: Rc<Meter>,
-    is_fixed: Cell<bool>,
-    bytes: Cell<usize>,
-    meta: RefCell<Option<Table>>,
-    list: RefCell<Vec<Value>>,
-    fields: RefCell<IndexMap<Key, Value, FixedState>>,
-    /// Fields that are nil.
-    gone: Cell<usize>,
-}
-
-#[derive(Clone, Debug)]
-struct Key(Value);
 
 impl Key {
     fn of(value: Value) -> Self {
@@ -95,8 +74,9 @@ impl Table {
             bytes: Cell::new(TABLE_BYTES),
             meta: RefCell::default(),
             list: RefCell::default(),
-            fields: RefCell::new(IndexMap::with_hasher(FixedState::with_seed(meter.seed()))),
+            fields: RefCell::default(),
             gone: Cell::new(0),
+            reach: Cell::new(0),
         }));
         let weak: Weak<dyn Part> = Rc::downgrade(&(table.0.clone() as Rc<dyn Part>));
         meter.know(weak);
@@ -202,6 +182,7 @@ impl Table {
     /// Ends a row of [`Table::push`].
     pub(in crate::lua) fn trim(&self) {
         let mut list = self.0.list.borrow_mut();
+        self.0.reach.update(|reach| reach.max(list.len()));
         while matches!(list.last(), Some(Value::Nil)) {
             list.pop();
         }
@@ -224,8 +205,11 @@ impl Table {
     }
 
     fn set_field(&self, key: Value, value: Value) -> Result<(), Trouble> {
-        let key = Key::of(key);
         let is_nil = matches!(value, Value::Nil);
+        if let Some(place) = place(&key).filter(|_| !is_nil) {
+            self.0.reach.update(|reach| reach.min(place));
+        }
+        let key = Key::of(key);
         let mut fields = self.0.fields.borrow_mut();
         if let Some(held) = fields.get_mut(&key) {
             let before = std::mem::replace(held, value);
@@ -280,6 +264,10 @@ impl Table {
             Value::Nil => 0,
             key => match (place(key), fields.get_index_of(&Key::of(key.clone()))) {
                 (Some(place), _) if place < list.len() => place + 1,
+                // It stood in the list, though it had been a field before that.
+                (Some(place), _) if place < self.0.reach.get() && !self.0.meter.has_quirks() => {
+                    list.len()
+                }
                 (_, Some(place)) => list.len() + place + 1,
                 // The end of the list was taken away on the way through it.
                 (Some(_), None) => list.len(),

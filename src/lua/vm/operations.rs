@@ -136,7 +136,7 @@ impl Vm<'_> {
         let places = [base + usize::from(one), base + usize::from(other)];
         let (left, right) = (self.stack[places[0]].clone(), self.stack[places[1]].clone());
         if let (Some(left), Some(right)) = (left.as_number(), right.as_number()) {
-            return Ok(Value::Number(calculated(kind, left, right)));
+            return Ok(Value::Number(calculated(&self.meter, kind, left, right)));
         }
         let event = match kind {
             Arithmetic::Add => "__add",
@@ -294,7 +294,7 @@ impl Vm<'_> {
     }
 }
 
-pub(super) fn calculated(kind: Arithmetic, one: f64, other: f64) -> f64 {
+pub(super) fn calculated(meter: &Meter, kind: Arithmetic, one: f64, other: f64) -> f64 {
     match kind {
         Arithmetic::Add => one + other,
         Arithmetic::Sub => one - other,
@@ -302,8 +302,7 @@ pub(super) fn calculated(kind: Arithmetic, one: f64, other: f64) -> f64 {
         Arithmetic::Div => one / other,
         // As Lua 5.1 has it, not `%` of C.
         Arithmetic::Mod => one - (one / other).floor() * other,
-        // Every C library has a `pow` of its own; the replicas need one.
-        Arithmetic::Pow => libm::pow(one, other),
+        Arithmetic::Pow => number::power(meter, one, other),
     }
 }
 

@@ -1,6 +1,6 @@
 use super::{Replica, b, bulk, error, get, parsed, set, set_for, words};
 use crate::kv::scan::pattern_in;
-use crate::kv::{ClusterWide, Command, Reply, ScanPage};
+use crate::kv::{ClusterWide, Command, Reply, ScanPage, Words};
 use crate::limits::BUCKETS;
 
 fn placed(mut command: Command, database: u8) -> Command {
@@ -77,6 +77,35 @@ fn one_database_is_forgotten_and_the_others_stay() {
     let all = Command::Whole { what: ClusterWide::FlushDatabase, database: 7, random: 0 };
     assert_eq!(replica.run(all), Reply::Ok);
     assert_eq!([0, 7].map(|it| size(&replica, it)), [1, 0].map(Reply::Integer));
+}
+
+#[test]
+fn a_database_of_moderate_size_is_forgotten_at_one_moment() {
+    let mut replica = Replica::new();
+    for number in 0..12_000 {
+        replica.run(placed(set(&format!("{{same}}{number}"), "v"), 7));
+    }
+    replica.run(set("{same}", "stays"));
+    // The one key is found among those of the other database.
+    for random in 0..20 {
+        assert_eq!(replica.read(&Command::RandomKey { random }), bulk("{same}"));
+    }
+    replica.run_at(14, &Command::FlushDatabase { database: 7 });
+    assert_eq!([0, 7].map(|it| size(&replica, it)), [1, 0].map(Reply::Integer));
+}
+
+#[test]
+fn no_pattern_of_database_0_reaches_another() {
+    let mut replica = Replica::new();
+    replica.run(placed(set("k", "secret"), 1));
+    replica.run(words("RPUSH names k"));
+    let pattern = crate::database::stored(1, &b("*"));
+    let sort = ["SORT", "names", "BY", "nosort", "GET"].map(b).into_iter().chain([pattern.clone()]);
+    let sort = Command::Words(Words::new(sort.collect()).unwrap());
+    let keys = Command::Whole { what: ClusterWide::Keys { pattern }, database: 0, random: 0 };
+    let mut both = |command| [13, 14].map(|level| replica.run_at(level, command));
+    assert_eq!(both(&sort), [vec![bulk("secret")], vec![Reply::Nil]].map(Reply::Array));
+    assert_eq!(both(&keys), [vec![bulk("k")], vec![]].map(Reply::Array));
 }
 
 #[test]
