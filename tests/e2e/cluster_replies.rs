@@ -191,6 +191,25 @@ fn the_cluster_port_takes_what_cluster_clients_send() {
 }
 
 #[test]
+fn after_readonly_every_replica_answers_reads() {
+    let cluster = Cluster::shared();
+    cluster.wait_until_settled();
+    let element = "e".repeat(1 << 20);
+    let mut writer = cluster.client(1);
+    assert_eq!(writer.command(&["RPUSH", "readonly", &element, &element]), Reply::Integer(2));
+    let mut redirects = 0;
+    for node in 1..=NODES {
+        let mut reader = cluster.cluster_client(node);
+        assert!(reader.line("READONLY").is_ok());
+        assert_eq!(reader.line("LLEN readonly"), Reply::Integer(2), "node {node}");
+        let whole = Reply::Array(vec![Reply::Bulk(element.clone().into_bytes()); 2]);
+        assert!(reader.line("LRANGE readonly 0 -1") == whole, "node {node}");
+        redirects += u16::from(reader.line("PERSIST readonly").to_string().contains("MOVED "));
+    }
+    assert_eq!(redirects, NODES - 1, "writes go to the leader");
+}
+
+#[test]
 fn the_truth_follows_a_new_leader() {
     let cluster = Cluster::start();
     let status = cluster.status();

@@ -131,6 +131,18 @@ fn a_transaction_is_weighed_with_all_that_it_keeps() {
 }
 
 #[test]
+fn an_exec_that_is_refused_ends_the_transaction() {
+    let cluster = Cluster::start_wide(gate::half(), 1, 1);
+    let mut client = cluster.client(1);
+    says(&mut client, "ACL SETUSER app on >word ~* +@all -exec", "+OK");
+    says(&mut client, "AUTH app word", "+OK");
+    says(&mut client, "MULTI", "+OK");
+    says(&mut client, "SET k queued", "QUEUED");
+    says(&mut client, "EXEC", "EXECABORT Transaction discarded because of: NOPERM");
+    says(&mut client, "SET k direct NX", "+OK");
+}
+
+#[test]
 fn a_node_that_starts_alone_can_be_looked_at_and_stopped() {
     let mut cluster = Cluster::start_plain(gate::half());
     cluster.stop();

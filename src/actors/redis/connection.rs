@@ -24,6 +24,7 @@ use crate::actors::doors::Guest;
 use crate::actors::rounds::Round;
 use crate::actors::router::Mode;
 use crate::actors::shared::Shared;
+use crate::ids::Bucket;
 use crate::kv::parse::Resolved;
 use crate::kv::spec::{Name, flag};
 use crate::kv::{Command, Reply, ReplyError, Words};
@@ -125,7 +126,7 @@ pub(super) struct Connection {
     is_monitor: bool,
     closing: bool,
     silence: Silence,
-    /// READONLY was sent: reads may be answered by an observer here.
+    /// READONLY was sent: reads are answered for all groups that have a replica here.
     readonly: bool,
     /// CLIENT NO-TOUCH.
     no_touch: bool,
@@ -184,10 +185,10 @@ impl Connection {
             self.caller.entry.holds(decoder.held_bytes().saturating_add(inlet.buffer.len()));
             let Taken { requests, trouble, starved } = self.take(&mut decoder, &mut inlet.buffer);
             if !requests.is_empty() {
+                // Before, too: its first command may wait for long.
+                self.make_known();
                 self.run(requests, &mut inlet, &mut output).await?;
-                if self.caller.login.is_in() {
-                    self.caller.port.registry.knows(&self.caller.entry);
-                }
+                self.make_known();
                 decoder.set_limits(self.limits());
                 held.answered();
             }
@@ -233,6 +234,13 @@ impl Connection {
                     }
                 }
             }
+        }
+    }
+
+    /// Who is logged in and has sent a command is no stranger.
+    fn make_known(&self) {
+        if self.caller.login.is_in() {
+            self.caller.port.registry.knows(&self.caller.entry);
         }
     }
 
@@ -300,12 +308,17 @@ impl Connection {
         };
         let may_observe = self.readonly && !command.is_write();
         let is_observed = may_observe && self.caller.router.observes(bucket);
+        let waits = matches!(&command, Command::Words(words) if words.patience().is_some());
+        let is_forwarded = may_observe && !is_observed && !waits && self.forwards_reads(bucket);
         let command = command.briefly(self.caller.router.level());
         let long = match &command {
             Command::Within { words, .. } => Some(words.clone()),
             _ => None,
         };
-        if !is_observed && let Some(error) = cluster::elsewhere(&self.caller, bucket).await {
+        if !is_observed
+            && !is_forwarded
+            && let Some(error) = cluster::elsewhere(&self.caller, bucket).await
+        {
             batch.turn.ready(error.into());
             return Ok(());
         }
@@ -314,8 +327,18 @@ impl Connection {
             let taken = batch.turn.data(&self.caller.router, bucket, command);
             assert!(taken.is_ok(), "an empty turn takes any command");
         }
+        if is_forwarded {
+            batch.turn.forward();
+        }
         batch.long.extend(long.map(|words| (batch.pending.len(), words)));
         Ok(())
+    }
+
+    /// Clients that read from replicas alone come back to one after every MOVED.
+    fn forwards_reads(&self, bucket: Bucket) -> bool {
+        let router = &self.caller.router;
+        let is_here = |group| self.shared.replica(group).is_some();
+        self.readonly && !router.leads(bucket) && router.group_of(bucket).is_some_and(is_here)
     }
 
     async fn split<S: AsyncRead + AsyncWrite + Unpin>(

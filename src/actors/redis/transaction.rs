@@ -115,6 +115,15 @@ impl Transaction {
         }
     }
 
+    /// An EXEC that is refused ends the transaction all the same. The words are those of Redis.
+    pub(super) fn abort(&mut self, why: &ReplyError) -> ReplyError {
+        self.queue = None;
+        self.unwatch();
+        let why =
+            if why.code == "ERR" { why.text.clone() } else { format!("{} {}", why.code, why.text) };
+        ReplyError::new("EXECABORT", format!("Transaction discarded because of: {why}"))
+    }
+
     /// Queues a command, as far as it has been understood.
     pub(super) fn queue(&mut self, parsed: Result<Parsed, ReplyError>) -> Reply {
         let Some(queue) = &mut self.queue else { return Reply::Nil };

@@ -56,6 +56,8 @@ pub(super) struct Turn {
     sealed: bool,
     /// It has reads that may turn out to be too large, and are repeated then.
     is_brief: bool,
+    /// It has reads that go to the leader's node, though they have come by the cluster port.
+    is_forwarded: bool,
     /// That of the router before the first command was given its unit.
     outlook: (u64, usize),
     /// Of a command that waits: what keeps it from being sent again, and the name that the leader expects.
@@ -99,6 +101,7 @@ impl Turn {
             values_max: size.per_turn(),
             sealed: false,
             is_brief: false,
+            is_forwarded: false,
             outlook: (0, 0),
             recall: None,
             name: None,
@@ -124,6 +127,11 @@ impl Turn {
     pub(super) fn ready(&mut self, reply: Reply) {
         self.ready_bytes += reply.bytes();
         self.origins.push(Origin::Ready(reply));
+    }
+
+    /// It goes to the leaders wherever they are, as on the plain port.
+    pub(super) fn forward(&mut self) {
+        self.is_forwarded = true;
     }
 
     /// No more commands join it.
@@ -242,6 +250,7 @@ impl Turn {
 
     /// Sends everything off; the replies, in order. It is not to be used any more.
     pub(super) async fn finish(&mut self, router: &Router, mode: Mode) -> Few<Reply> {
+        let mode = if self.is_forwarded { Mode::Cluster } else { mode };
         let final_reads = if self.is_brief {
             self.units.iter().map(before_last_write).collect()
         } else {

@@ -39,6 +39,10 @@ impl Connection {
                 Err(error) => Err(error),
             };
             let is_rejected = admitted.is_err();
+            let admitted = admitted.map_err(|error| match found.map(|found| found.command.id) {
+                Some(Name::Exec) => self.transaction.abort(&error),
+                _ => error,
+            });
             let parsed = admitted.and_then(|found| self.place(parse_at_port(found, words)?));
             let is_message =
                 matches!(parsed, Ok(Parsed::Publish(_))) && !self.transaction.is_open();

@@ -124,11 +124,12 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> io::Result<()> {
         let bucket = words.keys().next().map_or(Bucket(0), |key| bucket_of(key));
+        let mode = if self.forwards_reads(bucket) { Mode::Cluster } else { self.caller.mode() };
         let began = Instant::now();
         loop {
             let mut fetched = Fetched {
                 router: self.caller.router.clone(),
-                mode: self.caller.mode(),
+                mode,
                 reply: self.caller.port.random(),
                 bucket,
                 keeper: None,
@@ -137,7 +138,7 @@ impl Connection {
             };
             let Some(redirect) = bring(&mut fetched, version, output).await? else { return Ok(()) };
             // Its bucket is on its way to another group.
-            if self.caller.mode() == Mode::Here || began.elapsed() >= MOVING_FOR {
+            if mode == Mode::Here || began.elapsed() >= MOVING_FOR {
                 let error = cluster::moved(&self.caller.router, redirect).await;
                 return output.reply(error.into(), version).await;
             }
