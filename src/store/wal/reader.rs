@@ -134,7 +134,8 @@ impl<D: Disk> LogReader<D> {
         'tail: for (extent, segment) in &held {
             for entry in read_extent(group, extent, segment)?.into_iter().rev() {
                 cost += entry.cost();
-                if cost > limits::LOG_TAIL_BYTES_MAX && !recovered.tail.is_empty() {
+                let is_enough = entry.index <= applied || cost > limits::LOG_TAIL_BYTES_MAX;
+                if is_enough && !recovered.tail.is_empty() {
                     break 'tail;
                 }
                 recovered.tail.push(entry);

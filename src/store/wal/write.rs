@@ -154,8 +154,8 @@ pub struct RecoveredGroup {
     pub sizes: Vec<(Index, u64)>,
     /// The last index; `base.index` if there are no entries.
     pub last: Index,
-    /// The newest entries, contiguous up to `last`: all, or as many as `LOG_TAIL_BYTES_MAX` takes; more if
-    /// changes of the membership were asked for that are older.
+    /// The newest entries, contiguous up to `last`: the last one, and those that are not applied as far as
+    /// `LOG_TAIL_BYTES_MAX` takes them; more if changes of the membership were asked for that are older.
     pub tail: Vec<Entry>,
 }
 

@@ -58,6 +58,18 @@ fn the_tail_reaches_back_to_changes_that_the_state_does_not_have() {
     assert!(first(2) > 4, "what was applied is not needed");
 }
 
+/// Else a node with many groups would take many times its memory at a start.
+#[test]
+fn what_is_applied_stays_on_the_disk() {
+    let mut log = open(&SimDisk::new()).0;
+    log.write(&[append(1, (1..=6).map(|index| entry(index, 1, 10)).collect())]).expect("writes");
+    let tail = |applied| {
+        let found = log.recover_group(GroupId(1), Index(applied)).expect("reads").expect("lives");
+        found.tail.len()
+    };
+    assert_eq!([0, 4, 6, u64::MAX].map(tail), [6, 2, 1, 1]);
+}
+
 #[test]
 fn random_work_is_remembered_through_many_openings() {
     for seed in 1..=8 {

@@ -116,7 +116,8 @@ impl Model {
         let mut model = Self { groups: BTreeMap::new(), dead: recovered.dead.clone() };
         for (group, found) in &recovered.groups {
             let again = log.recover_group(*group, Index(0)).expect("reads").expect("is there");
-            assert_eq!(&again, found);
+            assert!(again.tail.ends_with(&found.tail));
+            assert_eq!(again, RecoveredGroup { tail: again.tail.clone(), ..found.clone() });
             let RecoveredGroup {
                 hard_state,
                 identity,
@@ -126,7 +127,7 @@ impl Model {
                 sizes,
                 last,
                 tail,
-            } = found.clone();
+            } = again;
             assert_eq!((identity, left_behind), (None, None), "nobody wrote one");
             let mut entries: Vec<Entry> = Vec::new();
             while base.index.0 + (entries.len() as u64) < last.0 {
