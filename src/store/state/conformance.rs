@@ -212,7 +212,7 @@ fn forgotten_rows_go_and_neighbours_stay(factory: &mut impl Factory) {
 }
 
 /// Gives back what can be given back, and waits for it.
-fn reclaim(store: &impl StateStore) {
+pub(super) fn reclaim(store: &impl StateStore) {
     let rounds = store.stats().reclaims;
     let start = Instant::now();
     store.reclaim().expect("starts");

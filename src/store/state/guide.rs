@@ -9,6 +9,7 @@ use super::bloom::Bloom;
 use super::files::Files;
 use super::key::{Head, head_of};
 use lsm_tree::table::block::BlockType;
+use lsm_tree::table::block::decoder::ParsedItem;
 use lsm_tree::table::{BlockHandle, BlockOffset, DataBlock, IndexBlock};
 use lsm_tree::{CompressionType, InternalValue, SeqNo, Table};
 
@@ -83,6 +84,21 @@ impl Guide {
         }
         // Keys with this head go on in later blocks.
         table.get(key, SeqNo::MAX, hash)
+    }
+
+    /// The last row of the block in the middle of one of so many equal parts of the table. A block ends with the
+    /// row that fills it, so a row is the more likely the larger it is.
+    pub(super) fn sample(
+        &self,
+        table: &Table,
+        files: &Files,
+        (part, parts): (u64, u64),
+    ) -> lsm_tree::Result<Option<InternalValue>> {
+        let byte = u64::from(self.starts[self.ends.len()]) * (2 * part + 1) / (2 * parts);
+        let at = self.starts.partition_point(|start| u64::from(*start) <= byte) - 1;
+        let packing = table.metadata.data_block_compression;
+        let block = DataBlock::new(files.read(table, self.place(at), BlockType::Data, packing)?);
+        Ok(block.iter().next_back().map(|row| row.materialize(block.as_slice())))
     }
 
     /// Where the row of this key probably is, if the table has one.

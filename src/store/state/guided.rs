@@ -87,6 +87,17 @@ impl GuidedRuns {
         said.filter_map(Result::transpose).next().transpose()
     }
 
+    /// So many rows of a table that stand for equal parts of its bytes; `None` if it has no guide.
+    pub(super) fn samples(
+        &self,
+        table: &Table,
+        parts: u64,
+    ) -> Option<lsm_tree::Result<Vec<InternalValue>>> {
+        let guide = self.all().find(|one| one.table.id() == table.id())?.guide()?;
+        let samples = (0..parts).map(|part| guide.sample(table, &self.files, (part, parts)));
+        Some(samples.filter_map(Result::transpose).collect())
+    }
+
     /// Lets the kernel begin to read the block in which this key probably is.
     pub(super) fn announce(&self, key: &[u8], hash: u64) {
         let mut tables = covering(&self.runs, key);

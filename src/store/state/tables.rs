@@ -40,7 +40,7 @@ const LANE: u8 = LAST - 1;
 /// The most that one step of ordinary compaction merges below level 0, usually: a table and what
 /// it overlaps in the next level, which is ten times as large.
 const STEP_BYTES: u64 = 11 * TABLE_BYTES;
-/// Keys looked at in a table to find out how much of it is dead.
+/// Rows looked at in a table to find out how much of it is dead.
 const SAMPLES: u64 = 16;
 /// What is longer than the key of any row: the prefix of a row, its hash, and the largest key.
 const NO_KEY_BYTES: usize = limits::KEY_BYTES_MAX + 64;
@@ -267,22 +267,31 @@ impl Tables {
         older: &[Sorted],
     ) -> lsm_tree::Result<Share> {
         let (mut dead, mut all) = (0, 0);
-        for sample in 0..SAMPLES {
-            let from = UserKey::from(between(first_key(table), last_key(table), sample));
-            let Some(item) = table.range(from..).next().transpose()? else { break };
+        for (item, weight) in self.samples(table)? {
             let key = &item.key.user_key;
-            let bytes = (key.len() + item.value.len()) as u64;
-            all += bytes;
+            all += weight;
             let is_dead = match item.is_tombstone() {
                 // It has nothing left to hide.
                 true => !has(older, key)?,
                 false => (self.forgotten)(key) || has(newer, key)?,
             };
-            dead += if is_dead { bytes } else { 0 };
+            dead += if is_dead { weight } else { 0 };
         }
         let size = table.metadata.file_size;
         let dead = u128::from(size) * u128::from(dead) / u128::from(all.max(1));
         Ok(Share { dead: u64::try_from(dead).unwrap_or(size), all: size })
+    }
+
+    /// Some rows, and for how much of the table each stands. Without a guide they are taken by their keys,
+    /// which misses a few large values among many small ones.
+    fn samples(&self, table: &Table) -> lsm_tree::Result<Vec<(InternalValue, u64)>> {
+        if let Some(rows) = self.editions.newest().runs.samples(table, SAMPLES) {
+            return Ok(rows?.into_iter().map(|row| (row, 1)).collect());
+        }
+        let keys = (0..SAMPLES).map(|part| between(first_key(table), last_key(table), part));
+        let rows = keys.map_while(|from| table.range(UserKey::from(from)..).next());
+        let bytes = |row: &InternalValue| (row.key.user_key.len() + row.value.len()) as u64;
+        rows.map(|row| row.map(|row| (row.clone(), bytes(&row)))).collect()
     }
 
     /// Removes the files that a failed compaction has left behind. At a start the tree does that.

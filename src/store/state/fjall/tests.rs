@@ -3,7 +3,7 @@
 use super::*;
 use crate::chance::Chance;
 use crate::ids::{GroupId, Index};
-use crate::store::state::{compact, partitions};
+use crate::store::state::{compact, conformance, partitions};
 use std::collections::BTreeMap;
 
 const KEYS: u64 = 1_500;
@@ -230,4 +230,27 @@ fn a_table_that_is_replaced_stays_whole_for_its_readers_and_is_then_cut_short() 
     check(view.as_ref(), &model);
     drop(view);
     wait_until(&|| length() < whole);
+}
+
+#[test]
+fn a_few_large_values_among_many_small_ones_give_their_room_back() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let (store, chance) = (open(dir.path()), &mut Chance::seeded(7));
+    let is_large = |number: u64| number % 5_000 == 77;
+    let (mut all, mut deleted) = (Batch::new(), Batch::new());
+    for number in 0..20_000_u64 {
+        let words = if is_large(number) { 100_000 } else { 2 };
+        let value: Bytes = (0..words).flat_map(|_| chance.next().to_be_bytes()).collect();
+        all.put(number.to_be_bytes().to_vec(), value);
+        if is_large(number) {
+            deleted.delete(number.to_be_bytes().to_vec());
+        }
+    }
+    let [before, after] = [all, deleted].map(|mut batch| {
+        batch.set_applied(GroupId(1), Index(1));
+        store.write(&[Arc::new(batch)]).expect("writes");
+        conformance::reclaim(&store);
+        store.stats().disk_bytes
+    });
+    assert!(after < before / 3, "{before} bytes, then {after}");
 }
