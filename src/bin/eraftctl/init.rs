@@ -3,14 +3,16 @@
 use crate::answer::{Answer, Trouble, print, print_json, say};
 use crate::args::Init;
 use crate::reach::Reach;
-use eraft::net::message::{AdminRequest, AdminResponse};
+use eraft::net::message::{AdminRequest, AdminResponse, TableAnswer};
 use eraft::shard::TOGETHER;
 use serde::Serialize;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// Between two attempts.
 const PAUSE: Duration = Duration::from_secs(1);
+/// Time enough for the first election and one entry.
+const RAISING: Duration = Duration::from_secs(10);
 
 #[derive(Serialize)]
 struct Document {
@@ -54,6 +56,12 @@ async fn attempt(reach: &Reach, init: &Init) -> Result<Answer, Trouble> {
                 return Err(Trouble::new("the node gave an answer that does not fit the question"));
             }
         };
+        let raised = timeout(RAISING.min(reach.timeout), raised(reach, &endpoint.address));
+        if !existed && raised.await.is_err() {
+            say(
+                "the feature level is still the first; `eraftctl upgrade` raises it, or says why not",
+            );
+        }
         if reach.json {
             print_json(&Document { cluster, existed })?;
         } else if existed {
@@ -67,4 +75,14 @@ async fn attempt(reach: &Reach, init: &Init) -> Result<Answer, Trouble> {
         return Ok(Answer::Yes);
     }
     Err(Trouble::new(format!("no node answered: {}", reasons.join("; "))))
+}
+
+/// Ends when a new cluster has raised its feature level. Nodes that are restarted before that leave it to a person.
+async fn raised(reach: &Reach, address: &str) {
+    while !matches!(
+        reach.ask(address, &AdminRequest::Table(None)).await,
+        Ok(AdminResponse::Table(TableAnswer::Found(table))) if table.feature_level > 1
+    ) {
+        sleep(PAUSE / 20).await;
+    }
 }
