@@ -39,7 +39,8 @@ pub const UNCOMMITTED_BYTES_MAX: usize = VALUE_BYTES_MAX + 64 * 1024 * 1024;
 pub const LOG_TAIL_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// Committed entries handed out by one `Ready`, bytes.
 pub const APPLY_BYTES_MAX: usize = 8 * 1024 * 1024;
-/// How much log a group keeps for followers that lag, bytes; behind that they get a snapshot.
+/// How much log a group keeps for followers that lag, bytes, unless its state is larger; behind that they get
+/// a snapshot.
 pub const LOG_KEPT_BYTES_MAX: u64 = 256 * 1024 * 1024;
 
 /// One WAL segment, bytes.

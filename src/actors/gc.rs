@@ -228,6 +228,7 @@ impl GcWorker {
             return;
         }
         self.free = free_bytes(&self.seed.dir);
+        self.seed.shared.disk.room.store(self.free.saturating_sub(limits::DISK_LOW_BYTES), Relaxed);
         if is_time {
             self.looks = 0;
             self.step();

@@ -42,6 +42,8 @@ pub struct Life {
 pub struct DiskNews {
     /// It is nearly full. Written by the GC worker.
     pub low: AtomicBool,
+    /// Bytes that it takes until then. Written by the GC worker.
+    pub room: AtomicU64,
     /// Large rows are packed on it: every node can read them. Written by the poller.
     pub packs: Arc<AtomicBool>,
     /// Something is lost on it, and nobody knows whose. Written at start, when it is found to be old, and when

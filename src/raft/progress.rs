@@ -167,7 +167,12 @@ impl Progress {
 
     /// Whether it was heard from lately.
     pub(super) fn is_alive(&self, config: &Config) -> bool {
-        !config.back_off || self.silent_ticks < config.election_ticks
+        !config.back_off || self.is_heard(config)
+    }
+
+    /// Whether it has not been silent for an election time-out.
+    pub(super) fn is_heard(&self, config: &Config) -> bool {
+        self.silent_ticks < config.election_ticks
     }
 
     /// A tick passed. A peer silent for an election time-out is taken for dead: what is in flight to

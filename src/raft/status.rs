@@ -94,6 +94,15 @@ pub struct Status {
 }
 
 impl Raft {
+    /// Up to where all of a leader's peers have its log, but those that have been silent for an election
+    /// time-out. [`PeerStatus::active`] cannot tell: it is false of all after each check of the quorum.
+    #[must_use]
+    pub fn matched_by_all_heard(&self) -> Option<Index> {
+        let RoleState::Leader(leader) = &self.role else { return None };
+        let heard = leader.peers.iter().filter(|peer| peer.is_heard(&self.config));
+        heard.map(|peer| peer.matched).min()
+    }
+
     /// Everything a person may want to know. For the hot path there are cheaper questions.
     #[must_use]
     pub fn status(&self) -> Status {

@@ -225,6 +225,11 @@ impl<S: ApplySink> Applier<S> {
                 }
                 self.sink.submit(Command::Bulk { batch: Arc::new(batch), done });
             }
+            ApplyCommand::Abandon { group, through } => {
+                if let Some(hosted) = self.groups.get(&group) {
+                    self.live.abandon(group, hosted.rows, through);
+                }
+            }
             ApplyCommand::Install { group, generation, row_generation, meta, reply } => {
                 self.install(group, row_generation, Installing { group, generation, meta, reply });
             }
@@ -281,8 +286,8 @@ impl<S: ApplySink> Applier<S> {
             self.groups.insert(group, hosted);
             self.touch(group);
         }
-        let live = self.groups[&group].rows;
-        let newest_rows = self.trusted(|overlay| Ok(newest_rows(group, live, overlay)))?;
+        let used = self.groups[&group].rows.max(self.live.last_abandoned(group));
+        let newest_rows = self.trusted(|overlay| Ok(newest_rows(group, used, overlay)))?;
         let hosted = self.groups.get_mut(&group).expect("just inserted");
         hosted.generation = generation;
         let machine = hosted.machine.as_ref().expect("just opened");

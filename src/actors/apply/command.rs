@@ -84,6 +84,13 @@ pub enum ApplyCommand {
         /// They are in the store (not synced).
         done: Box<dyn FnOnce() + Send>,
     },
+    /// No snapshot up to this life of the rows will be installed any more.
+    Abandon {
+        /// The group.
+        group: GroupId,
+        /// That life.
+        through: RowGeneration,
+    },
     /// All rows of a snapshot are ingested: make them the state.
     Install {
         /// The group.
@@ -124,6 +131,7 @@ impl fmt::Debug for ApplyCommand {
             Self::Work { .. } => "Work",
             Self::View { .. } => "View",
             Self::Ingest { .. } => "Ingest",
+            Self::Abandon { .. } => "Abandon",
             Self::Install { .. } => "Install",
             Self::Reset { .. } => "Reset",
             Self::Persist => "Persist",

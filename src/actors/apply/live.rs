@@ -1,18 +1,22 @@
 //! Which prefixes of rows are alive, for the compaction filter.
 //!
 //! A prefix may be dropped only when its forgetting is on disk; so this changes only after a persist
-//! that covers it. What it does not know, it keeps.
+//! that covers it. Snapshots that were given up need none: nothing on the disk names them. What it does
+//! not know, it keeps.
 
 use crate::ids::{Bucket, Epoch, GroupId};
 use crate::kv::migration::LiveMarks;
 use crate::rows::{RowGeneration, home};
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
 pub struct Live {
     groups: RwLock<BTreeMap<GroupId, GroupLife>>,
+    /// Lives of rows that snapshots began, and that will never be the state.
+    abandoned: RwLock<BTreeMap<GroupId, RangeInclusive<RowGeneration>>>,
     so_far: Mutex<Forgotten>,
 }
 
@@ -21,7 +25,7 @@ pub struct Live {
 pub struct Forgotten {
     /// Times that anything was forgotten.
     pub times: u64,
-    /// Times that it was a whole group, or what it held before a snapshot.
+    /// Times that it was a whole group, what it held before a snapshot, or a snapshot that was given up.
     pub groups: u64,
     /// Bytes of keys and values that were forgotten with their buckets or trees.
     pub bytes: u64,
@@ -63,6 +67,24 @@ impl Live {
         groups.insert(group, life);
     }
 
+    /// No life of rows after `state` and up to `through` will be the state.
+    pub(super) fn abandon(&self, group: GroupId, state: RowGeneration, through: RowGeneration) {
+        if through <= state {
+            return;
+        }
+        let lives = RowGeneration(state.0 + 1)..=through.max(self.last_abandoned(group));
+        let mut abandoned = self.abandoned.write().expect("no panic while held");
+        if abandoned.insert(group, lives.clone()) != Some(lives) {
+            self.group_forgotten();
+        }
+    }
+
+    /// No life up to this one may be used again, though its rows may be gone.
+    pub(super) fn last_abandoned(&self, group: GroupId) -> RowGeneration {
+        let abandoned = self.abandoned.read().expect("no panic while held");
+        abandoned.get(&group).map_or(RowGeneration(0), |lives| *lives.end())
+    }
+
     /// All rows of a group were forgotten, whether or not its life was ever published here.
     pub fn group_forgotten(&self) {
         self.count(|so_far| so_far.groups += 1);
@@ -89,9 +111,13 @@ impl Live {
             return false;
         }
         let groups = self.groups.read().expect("no panic while held");
-        let Some(life) = groups.get(&home.group) else { return false };
-        if home.generation != life.generation {
-            return home.generation < life.generation;
+        let life = groups.get(&home.group).filter(|life| home.generation <= life.generation);
+        let Some(life) = life else {
+            let abandoned = self.abandoned.read().expect("no panic while held");
+            return abandoned.get(&home.group).is_some_and(|it| it.contains(&home.generation));
+        };
+        if home.generation < life.generation {
+            return true;
         }
         if let Some(number) = home.marks {
             return life.marks.forgotten(number);

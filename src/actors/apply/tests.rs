@@ -6,7 +6,7 @@ use crate::ids::{Generation, GroupId, Index, NodeId, Term};
 use crate::kv::{Command as Keys, EntryBuilder, Genesis, Reply};
 use crate::net::message::{Answer, Ask, Outcome, Refusal, UnitId, Work};
 use crate::raft::{ChangeKind, Entry, EntryKind, Membership, MembershipChange, SnapshotMeta};
-use crate::rows::{RowGeneration, generation_prefix};
+use crate::rows::{RowGeneration, generation_prefix, meta_key};
 use crate::shard::Table;
 use crate::store::state::{BatchNumber, Command, Flaky, ModelStore, Overlay, StateStore};
 use crate::time::{MonoMillis, UnixMillis};
@@ -286,6 +286,21 @@ fn a_life_of_rows_that_was_begun_is_known_after_a_restart() {
 }
 
 #[test]
+fn lives_that_are_abandoned_may_be_dropped_and_are_never_the_state() {
+    let mut bench = Bench::on(Arc::new(Flaky::default()));
+    bench.open(ONE).unwrap();
+    bench.turn(vec![ApplyCommand::Abandon { group: ONE, through: RowGeneration(3) }]);
+    let is_dropped = |life| bench.live.forgotten(&meta_key(ONE, RowGeneration(life), b"x"));
+    assert_eq!([1, 2, 3, 4].map(is_dropped), [false, true, true, false]);
+    assert_eq!(bench.live.so_far().groups, 1, "their space is looked for");
+    assert!(refused(&mut bench, LIFE).contains("given up"));
+    assert_eq!(bench.open(ONE).unwrap().newest_rows, RowGeneration(3), "though none has a row");
+    let (newest_rows, reply) = (RowGeneration(0), Box::new(drop));
+    bench.turn(vec![ApplyCommand::Reset { group: ONE, newest_rows, reply }]);
+    assert_eq!(bench.open(ONE).unwrap().row_generation, RowGeneration(4));
+}
+
+#[test]
 fn a_read_that_fails_takes_no_other_answer_with_it() {
     let mut bench = Bench::on(Arc::new(Flaky::default()));
     bench.open(ONE).unwrap();
@@ -402,22 +417,24 @@ fn apply_stops_between_entries_while_the_store_is_behind() {
     assert_eq!(units, (1..=last.0).chain([99]).collect::<Vec<_>>(), "in order, each once");
 }
 
+/// Why the second life of the rows is not installed.
+fn refused(bench: &mut Bench, generation: Generation) -> String {
+    let (send, receive) = mpsc::channel();
+    let meta = SnapshotMeta { index: Index(7), ..SnapshotMeta::default() };
+    bench.turn(vec![ApplyCommand::Install {
+        group: ONE,
+        generation,
+        row_generation: RowGeneration(2),
+        meta,
+        reply: Box::new(move |installed| send.send(installed).unwrap()),
+    }]);
+    receive.try_recv().unwrap().unwrap_err()
+}
+
 #[test]
 fn a_snapshot_for_an_earlier_life_of_the_replica_is_refused() {
     let mut bench = Bench::on(Arc::new(Flaky::default()));
     bench.open(ONE).unwrap();
-    let refused = |bench: &mut Bench, generation| {
-        let (send, receive) = mpsc::channel();
-        let meta = SnapshotMeta { index: Index(7), ..SnapshotMeta::default() };
-        bench.turn(vec![ApplyCommand::Install {
-            group: ONE,
-            generation,
-            row_generation: RowGeneration(2),
-            meta,
-            reply: Box::new(move |installed| send.send(installed).unwrap()),
-        }]);
-        receive.try_recv().unwrap().unwrap_err()
-    };
     assert!(refused(&mut bench, Generation(0)).contains("rebuilt"));
     // Of this life, but its rows are not there: they are not made up either.
     assert!(refused(&mut bench, LIFE).contains("should be at"));

@@ -160,6 +160,7 @@ impl GroupActor {
         self.seed.board.set_disk(core.disk);
         self.publish(core.driver.lead());
         self.core = Some(core);
+        self.abandon_snapshots();
         self.median = None;
         if let Some(era) = self.heard_era.take() {
             self.left_behind(era, None, context);
@@ -337,6 +338,11 @@ impl GroupActor {
             self.refuse(event);
             return;
         };
+        if matches!(event, Event::StatePersisted(_)) {
+            // A log that is larger than the state is worth less than a snapshot.
+            let room = self.seed.shared.disk.room.load(Relaxed);
+            core.driver.set_log_worth(self.seed.board.stats().bytes.min(room / 2));
+        }
         let is_health = matches!(event, Event::Health { .. });
         let effects = &mut self.effects;
         let handled = guarded(|| core.driver.handle(event, now, effects));

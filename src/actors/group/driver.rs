@@ -93,6 +93,9 @@ pub struct Driver {
     ticked_at: Option<MonoMillis>,
     log: LogSpan,
     log_floor: u64,
+    log_worth: u64,
+    /// Up to where the state was last said to be synced.
+    state_on_disk: Index,
     memberships: Memberships,
     caretaker: Caretaker,
     /// When the caretaker is asked again, and whether it has something to do.
@@ -155,6 +158,8 @@ impl Driver {
             ticked_at: None,
             log: LogSpan::of(sizes),
             log_floor: LOG_FLOOR_BYTES,
+            log_worth: 0,
+            state_on_disk: Index(0),
             caretaker: Caretaker::default(),
             care_at: MonoMillis(0),
             caring: false,
@@ -168,6 +173,13 @@ impl Driver {
     /// the log goes as soon as nobody known to be there needs it.
     pub fn set_log_floor(&mut self, bytes: u64) {
         self.log_floor = bytes;
+    }
+
+    /// Keeps up to so many bytes of log for a follower that is heard, if that is more than
+    /// `LOG_KEPT_BYTES_MAX`. What is written while it takes a snapshot must be there afterwards, or it
+    /// needs the next one, for ever.
+    pub fn set_log_worth(&mut self, bytes: u64) {
+        self.log_worth = bytes;
     }
 
     /// The cluster's feature level, by which entries are written.
@@ -261,7 +273,10 @@ impl Driver {
         self.raft.set_clock(now.mono.0);
         self.catch_up(now.mono);
         match event {
-            Event::Tick => self.tick(now),
+            Event::Tick => {
+                self.tick(now);
+                self.shorten_log(out);
+            }
             Event::Peer(disk, messages) => self.step(disk, messages, now.mono, out),
             // The turn sees to it.
             Event::Alarm => {}

@@ -21,6 +21,8 @@ pub struct Intake {
     /// The newest life of rows that was ever written to here, also before a restart of the replica or the
     /// node: rows of two views must not meet in one life.
     newest_rows: RowGeneration,
+    /// What [`Self::take_abandoned`] has said last.
+    abandoned: RowGeneration,
 }
 
 #[derive(Debug)]
@@ -99,13 +101,29 @@ impl Intake {
     /// Nothing on its way; `newest_rows` is the newest life of rows that was ever written to.
     #[must_use]
     pub fn new(group: GroupId, newest_rows: RowGeneration) -> Self {
-        Self { group, current: None, newest_rows }
+        Self { group, current: None, newest_rows, abandoned: RowGeneration(0) }
     }
 
     /// The newest life of rows that was ever written to.
     #[must_use]
     pub fn newest_rows(&self) -> RowGeneration {
         self.newest_rows
+    }
+
+    /// The life of rows up to which none will be installed any more, if that is news.
+    pub fn take_abandoned(&mut self) -> Option<RowGeneration> {
+        let through = RowGeneration(self.newest_rows.0 - u32::from(self.current.is_some()));
+        (std::mem::replace(&mut self.abandoned, through) < through).then_some(through)
+    }
+
+    /// This view is offered, and cannot be taken now. No other will go on.
+    pub fn passed_over(&mut self, from: NodeId, view: u64) {
+        self.current.take_if(|current| !current.is_of(from, view));
+    }
+
+    /// This node leads now: what another began will not go on.
+    pub fn led_by(&mut self, leader: NodeId) {
+        self.current.take_if(|current| current.from != leader && !current.complete);
     }
 
     fn begin(&mut self, from: NodeId, view: u64, meta: SnapshotMeta, live: RowGeneration) {

@@ -62,6 +62,26 @@ fn a_life_of_rows_is_never_used_twice() {
 }
 
 #[test]
+fn all_lives_but_that_of_the_present_transfer_are_abandoned() {
+    let mut intake = Intake::new(GroupId(1), RowGeneration(3));
+    assert_eq!(intake.take_abandoned(), Some(RowGeneration(3)), "of before the start");
+    offer(&mut intake, 7);
+    assert_eq!(intake.take_abandoned(), None);
+    offer(&mut intake, 8);
+    assert_eq!(intake.take_abandoned(), Some(RowGeneration(4)));
+    intake.passed_over(NodeId(1), 8);
+    assert_eq!(intake.take_abandoned(), None, "it goes on when there is room");
+    intake.passed_over(NodeId(1), 9);
+    assert_eq!(intake.take_abandoned(), Some(RowGeneration(5)));
+    offer(&mut intake, 9);
+    let abandoned = [1, 2].map(|leader| {
+        intake.led_by(NodeId(leader));
+        intake.take_abandoned()
+    });
+    assert_eq!(abandoned, [None, Some(RowGeneration(6))], "when another than its sender leads");
+}
+
+#[test]
 fn the_end_of_an_earlier_transfer_does_not_end_the_present_one() {
     let mut intake = fresh();
     offer(&mut intake, 7);

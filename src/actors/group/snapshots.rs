@@ -108,8 +108,12 @@ impl GroupActor {
             return;
         }
         if self.seed.shared.disk.low.load(Relaxed) {
-            // No answer: the sender asks now and then, until there is room.
-            return;
+            // No answer: the sender asks now and then, until there is room. An earlier snapshot may be
+            // what fills the disk.
+            if let (SnapshotFrame::Offer { view, .. }, Some(core)) = (frame, &mut self.core) {
+                core.intake.passed_over(from, view);
+            }
+            return self.abandon_snapshots();
         }
         // The core is asked before anything is fetched; its answer comes back to `offered`.
         if let SnapshotFrame::Offer { term, view, meta, .. } = frame {
@@ -133,7 +137,15 @@ impl GroupActor {
         self.take_in(offer.from, step, context);
     }
 
+    /// Has the room of snapshots given back that will not be installed.
+    pub(super) fn abandon_snapshots(&mut self) {
+        if let Some(through) = self.core.as_mut().and_then(|core| core.intake.take_abandoned()) {
+            self.seed.apply.push(ApplyCommand::Abandon { group: self.seed.group, through });
+        }
+    }
+
     fn take_in(&mut self, from: NodeId, step: IntakeStep, context: &mut Context<Self>) {
+        self.abandon_snapshots();
         let Some(core) = &self.core else { return };
         self.newest_rows = core.intake.newest_rows();
         let (group, generation) = (self.seed.group, self.generation);
@@ -197,6 +209,7 @@ impl GroupActor {
             Err(trouble) => {
                 tracing::error!(%group, %from, "the snapshot could not be installed: {trouble}");
                 self.tell(from, SnapshotFrame::Refused { group, view });
+                self.abandon_snapshots();
             }
             Ok((meta, applied)) => {
                 tracing::info!(%group, index = %meta.index, "snapshot installed");

@@ -190,6 +190,41 @@ fn a_leader_keeps_log_for_a_follower_that_is_away() {
     assert_eq!(bench.compacted, Some(bench.applied));
 }
 
+/// One that takes a snapshot only answers heartbeats, and needs all that is written meanwhile.
+#[test]
+fn a_leader_keeps_log_for_a_follower_that_is_heard_as_long_as_that_is_worth_it() {
+    let mut bench = Bench::new();
+    let heard = |bench: &mut Bench| {
+        let term = bench.driver.status().term;
+        let body = MessageBody::HeartbeatResponse { round: 0, bound: true };
+        let reply = Message { from: NodeId(3), to: ME, term, body };
+        bench.handle(Event::Peer(Incarnation(3), vec![reply]));
+    };
+    (0..150).for_each(|unit| bench.send(unit, set(2 << 20)));
+    bench.driver.set_log_worth(400 << 20);
+    // Its answers come at any time before and after a check of the quorum.
+    for tick in 0..3 * limits::ELECTION_TICKS {
+        if tick % 3 == 0 {
+            heard(&mut bench);
+        }
+        bench.handle(Event::Tick);
+        bench.handle(Event::StatePersisted(bench.applied));
+        assert_eq!(bench.compacted, None, "at tick {tick}");
+    }
+    let kept = [280 << 20, 0].map(|worth| {
+        bench.driver.set_log_worth(worth);
+        bench.handle(Event::StatePersisted(bench.applied));
+        bench.applied.0 - bench.compacted.expect("300 MiB are more").0
+    });
+    assert_eq!(kept, [140, 128], "entries of 2 MiB");
+
+    bench.driver.set_log_worth(400 << 20);
+    (150..160).for_each(|unit| bench.send(unit, set(2 << 20)));
+    bench.handle(Event::StatePersisted(bench.applied));
+    (0..limits::ELECTION_TICKS).for_each(|_| bench.handle(Event::Tick));
+    assert_eq!(bench.compacted, Some(Index(bench.applied.0 - 32)), "it has fallen silent");
+}
+
 /// Else the log of a node that is restarted often would grow for ever.
 #[test]
 fn a_log_that_is_too_long_is_cut_where_its_replica_began() {
@@ -250,11 +285,8 @@ fn a_mark_that_the_log_is_cut_names_the_membership_there() {
     let change = MembershipChange::one(ChangeKind::Learner, NodeId(4));
     bench.handle(Event::Change { token: 1, change });
     bench.send(2, set(1));
-    while bench.memberships.is_empty()
-        || bench.driver.status().peers.iter().any(|p| p.active && p.id != FRIEND)
-    {
-        bench.handle(Event::Tick);
-    }
+    // Until nobody waits for those who are silent.
+    (0..2 * limits::ELECTION_TICKS).for_each(|_| bench.handle(Event::Tick));
     bench.handle(Event::StatePersisted(before));
     let named = |bench: &Bench| bench.cut.clone().expect("it was cut").membership;
     assert!(!named(&bench).contains(NodeId(4)));

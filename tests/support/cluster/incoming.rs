@@ -5,7 +5,7 @@ use super::sink::Mail;
 use super::turn::Output;
 use eraft::actors::apply::ApplyCommand;
 use eraft::actors::group::event::{Applied, Event, Offer};
-use eraft::actors::group::intake::IntakeStep;
+use eraft::actors::group::intake::{Intake, IntakeStep};
 use eraft::ids::{GroupId, NodeId};
 use eraft::net::message::SnapshotFrame;
 use eraft::raft::SnapshotMeta;
@@ -51,6 +51,9 @@ impl Process {
     }
 
     fn take_in(&mut self, group: GroupId, from: NodeId, step: IntakeStep, out: &mut Output) {
+        let intake = self.machinery.intakes.get_mut(&group);
+        let abandoned = intake.and_then(Intake::take_abandoned);
+        self.work.extend(abandoned.map(|through| ApplyCommand::Abandon { group, through }));
         match step {
             IntakeStep::Ignore => {}
             IntakeStep::Refuse { view } => {

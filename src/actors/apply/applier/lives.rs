@@ -24,6 +24,7 @@ impl<S: ApplySink> Applier<S> {
         if let Some(hosted) = hosted {
             self.overlay.discard(&generation_prefix(group, hosted.rows), group);
         }
+        let newest_rows = newest_rows.max(self.live.last_abandoned(group));
         let known = self.trusted(|overlay| {
             let Some(known) = control(group, overlay)? else { return Ok(None) };
             let live = newest_rows.max(RowGeneration(known.generation));
@@ -52,6 +53,9 @@ impl<S: ApplySink> Applier<S> {
         };
         if hosted.generation != installing.generation {
             return (installing.reply)(Err("the replica was rebuilt meanwhile".into()));
+        }
+        if rows <= self.live.last_abandoned(group) {
+            return (installing.reply)(Err("it was given up meanwhile".into()));
         }
         let newer = hosted.machine.as_ref().is_some_and(|m| m.index() >= installing.meta.index);
         if newer {

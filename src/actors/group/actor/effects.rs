@@ -87,6 +87,10 @@ impl GroupActor {
             if lead.role != Role::Leader {
                 self.seed.shared.transfers.lead_lost(group);
             }
+            if let (Some(leader), Some(core)) = (lead.leader, &mut self.core) {
+                core.intake.led_by(leader);
+                self.abandon_snapshots();
+            }
             self.seed.board.set_given_by(self.core.as_ref().and_then(|c| c.driver.lead_given_by()));
             self.publish(lead);
             if lead.role == Role::Leader {

@@ -12,6 +12,9 @@ use crate::raft::{EntryKind, Ready, Role, SnapshotMeta};
 use crate::store::wal::{LogOp, LogWrite};
 use crate::time::MonoMillis;
 
+/// A log that is longer than `LOG_KEPT_BYTES_MAX` has so many entries at most: the place of each is in memory.
+const LOG_ENTRIES_MAX: u64 = 1_000_000;
+
 impl Driver {
     pub(super) fn carry_out(&mut self, ready: &mut Ready, now: MonoMillis, out: &mut Effects) {
         if let Some(soft) = ready.soft {
@@ -153,8 +156,16 @@ impl Driver {
         self.raft.applied(applied.index.min(self.handed_over));
     }
 
+    /// A long log goes when it is not needed any more, also if nothing is written.
+    pub(super) fn shorten_log(&mut self, out: &mut Effects) {
+        if self.log.index_before(limits::LOG_KEPT_BYTES_MAX).is_some() {
+            self.state_persisted(self.state_on_disk, out);
+        }
+    }
+
     /// Forgets the log up to what the state has on disk, except what followers may still need.
     pub(super) fn state_persisted(&mut self, persisted: Index, out: &mut Effects) {
+        self.state_on_disk = persisted;
         let status = self.raft.status();
         let mut through = persisted.min(status.applied);
         if active(Control::CompactBeforePersisted) {
@@ -167,10 +178,12 @@ impl Driver {
             // A replica that is restarted often never gets a whole floor behind what is known.
             through = through.min(if must_go.is_some() { floor.max(known) } else { floor });
         }
-        if let Some(needed) =
-            status.peers.iter().filter(|peer| peer.active).map(|p| p.matched).min()
-        {
-            through = through.min(needed.max(must_go.unwrap_or_default()));
+        if let Some(needed) = self.raft.matched_by_all_heard() {
+            let too_many = Index(status.last.0.saturating_sub(LOG_ENTRIES_MAX));
+            let worth = if self.disk_low { 0 } else { self.log_worth };
+            let too_large = self.log.index_before(worth).unwrap_or_default();
+            let too_old = must_go.unwrap_or_default().min(too_large.max(too_many));
+            through = through.min(needed.max(too_old));
         }
         // A mark without the membership at its index would be worse than a longer log.
         if through <= status.base || through < known {
