@@ -7,6 +7,7 @@ use std::ops::Deref;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
+use eraft::shard::LEVEL_NEWEST;
 use serde_json::json;
 
 use crate::cluster::PROGRAM;
@@ -76,6 +77,9 @@ impl ByHand {
         loop {
             let output = cluster.ctl(&["--timeout", "5", "init"]);
             if output.status.success() {
+                let is_told = outside::text(&output).contains("eraftctl upgrade");
+                let is_raised = cluster.status().feature_level == LEVEL_NEWEST;
+                assert!(is_raised || is_told, "init has waited for the feature level");
                 break;
             }
             assert!(Instant::now() < deadline, "{}", outside::text(&output));

@@ -9,6 +9,9 @@ pub(crate) struct Status {
     pub(crate) nodes: Vec<Node>,
     /// All groups, the config group (0) among them.
     pub(crate) groups: Vec<Group>,
+    /// What the cluster may use.
+    #[serde(default)]
+    pub(crate) feature_level: u32,
 }
 
 /// One node.
