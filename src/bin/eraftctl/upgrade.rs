@@ -2,14 +2,15 @@
 
 use crate::answer::{Answer, Trouble, print, print_json};
 use crate::leader::leader;
-use crate::reach::{Reach, newest, refused};
+use crate::reach::{Reach, Said, newest, refused};
 use crate::words::Upgrade;
 use eraft::ids::GroupId;
 use eraft::net::message::{AdminRequest, AdminResponse};
 use eraft::report::said::everyone;
+use eraft::shard::LEVEL_NEWEST;
 use serde_json::json;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// Nodes that were just started may need a moment to find each other; after that a no is the answer.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -18,22 +19,28 @@ const LOOK: Duration = Duration::from_millis(200);
 
 /// Asks the node that leads the config group, wherever that is.
 pub(crate) async fn run(reach: &Reach, upgrade: Upgrade) -> Result<Answer, Trouble> {
-    let deadline = Instant::now() + reach.timeout.min(PATIENCE);
+    let patience = reach.timeout.min(PATIENCE);
+    let deadline = Instant::now() + patience;
     let table = newest(&reach.client().await?).await?;
     let nodes = everyone(&reach.endpoints, &table);
     loop {
-        let said = reach.statuses(nodes.clone(), deadline).await;
+        // Each look has its own time: a dead node uses that up.
+        let said = reach.statuses(nodes.clone(), Instant::now() + patience).await;
         let why = match leader(&said, GroupId::CONFIG) {
             None => "the config group has no leader; see `eraftctl status`".to_owned(),
             Some((node, address)) => {
                 let question = AdminRequest::Upgrade { dry_run: upgrade.dry_run };
                 match reach.ask(&address, &question).await? {
-                    AdminResponse::Upgraded { from, to } => {
+                    AdminResponse::Upgraded { from, to } if from < to || to >= LEVEL_NEWEST => {
+                        if from < to && !upgrade.dry_run {
+                            // It is done, whoever is late to hear of it.
+                            let _ = timeout(patience, heard(reach, said)).await;
+                        }
                         return done(reach, upgrade, from, to);
                     }
                     AdminResponse::Refused(why) => why,
-                    // A program that does not know the question.
-                    AdminResponse::Failed(_) => format!(
+                    // A program that knows no later level, or not even the question.
+                    AdminResponse::Upgraded { .. } | AdminResponse::Failed(_) => format!(
                         "node {}, which leads the config group, runs an older program: start it with the newer one",
                         node.0
                     ),
@@ -50,6 +57,19 @@ pub(crate) async fn run(reach: &Reach, upgrade: Upgrade) -> Result<Answer, Troub
         }
         sleep(LOOK).await;
     }
+}
+
+/// Ends when the nodes that have answered know the newest table: until then they refuse what is new.
+async fn heard(reach: &Reach, said: Vec<Said>) -> Result<(), Trouble> {
+    let version = newest(&reach.client().await?).await?.version;
+    let mut late: Vec<_> = said.into_iter().filter(|one| one.1.is_ok()).map(|one| one.0).collect();
+    while !late.is_empty() {
+        sleep(LOOK / 4).await;
+        let said = reach.statuses(late, Instant::now() + PATIENCE).await.into_iter();
+        let is_late = |one: &Said| one.1.as_ref().is_ok_and(|status| status.table < version);
+        late = said.filter(is_late).map(|one| one.0).collect();
+    }
+    Ok(())
 }
 
 fn done(reach: &Reach, upgrade: Upgrade, from: u32, to: u32) -> Result<Answer, Trouble> {
