@@ -15,6 +15,7 @@ use super::table::{Helper, NodeInfo, Recovery, ReplicatedLimits};
 use crate::codec::{self, DecodeError};
 use crate::ids::{Epoch, Era, GroupId, NodeId, TableVersion};
 use crate::time::UnixMillis;
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -191,6 +192,16 @@ pub enum ConfigCommand {
         /// All groups that it helps, and how.
         jobs: BTreeMap<GroupId, Helper>,
     },
+    /// [`Self::Recover`] of the config group, on the newest table that its node has heard of. The replica may have
+    /// missed that one, and groups that it does not know would go on beside it.
+    RecoverFrom {
+        /// That table, with its settings.
+        table: Bytes,
+        /// The era that the replica's own table names.
+        from: Era,
+        /// Who goes on.
+        recovery: Recovery,
+    },
 }
 
 /// Where the replicas of a new group are to be.
@@ -230,6 +241,7 @@ impl ConfigCommand {
             | Self::NodeAddress { .. }
             | Self::SetLimits(_)
             | Self::Recover { .. }
+            | Self::RecoverFrom { .. }
             | Self::AdoptDisk { .. }
             | Self::Replica { .. }
             | Self::SetHelper { .. }
@@ -258,6 +270,7 @@ impl ConfigCommand {
             Self::PreferLeader { .. } => 2,
             Self::Configure(_) => SETTINGS_LEVEL,
             Self::Help { .. } => 7,
+            Self::RecoverFrom { .. } => 14,
             // `Raise` itself is only proposed where every node can read it.
             _ => 1,
         }
@@ -311,6 +324,10 @@ impl fmt::Display for ConfigCommand {
             }
             Self::Recover { group, recovery: Recovery { era, node, .. }, .. } => {
                 write!(f, "{group} has lost its majority and goes on with {node} alone, in {era}")
+            }
+            &Self::RecoverFrom { from, recovery, .. } => {
+                let recover = Self::Recover { group: GroupId::CONFIG, from, recovery };
+                write!(f, "{recover}, from the newest table that was known there")
             }
             Self::AdoptDisk { node, info } => {
                 write!(f, "{node} has a new disk, {:016x}", info.incarnation.0)

@@ -279,7 +279,8 @@ impl ConfigMachine {
         request: &ConfigRequest,
     ) -> ConfigReply {
         let version = table.version;
-        assert_eq!(version.0, self.state.newest.0 + 1, "versions have no gaps");
+        let before = self.state.newest;
+        assert!(version > before, "versions grow: by one, but in a recovery");
         assert_eq!(table.check(), Ok(()), "a change keeps the table whole");
         let summary = VersionSummary {
             version,
@@ -290,12 +291,12 @@ impl ConfigMachine {
         rows.put(self.version_key(VERSION, version), table.encode().into());
         rows.put(self.version_key(HISTORY, version), codec::encode(&summary).into());
         self.state.newest = version;
-        self.state.oldest = self.state.oldest.max(TableVersion(1));
-        while version.0 - self.state.oldest.0 >= VERSIONS_KEPT {
-            rows.delete(self.version_key(VERSION, self.state.oldest));
-            rows.delete(self.version_key(HISTORY, self.state.oldest));
-            self.state.oldest.0 += 1;
+        let oldest = version.0.saturating_sub(VERSIONS_KEPT) + 1;
+        for old in (self.state.oldest.0.max(1)..oldest.min(before.0 + 1)).map(TableVersion) {
+            rows.delete(self.version_key(VERSION, old));
+            rows.delete(self.version_key(HISTORY, old));
         }
+        self.state.oldest = self.state.oldest.max(TableVersion(oldest));
         self.newest = Some(Arc::new(table));
         ConfigReply::Changed(version)
     }

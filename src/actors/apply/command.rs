@@ -2,9 +2,10 @@
 
 use crate::actors::group::event::{Applied, ApplyItem, Call, ReplyTo};
 use crate::actors::snapshots::View;
-use crate::ids::{Epoch, Generation, GroupId, Index};
+use crate::ids::{Bucket, Epoch, Generation, GroupId, Index};
 use crate::kv::migration::Moves;
 use crate::kv::{Genesis, Interest, Moment, Notices, Programs};
+use crate::limits::BUCKETS;
 use crate::net::message::{Answer, UnitId, Wanted};
 use crate::raft::{Membership, SnapshotMeta};
 use crate::rows::RowGeneration;
@@ -169,6 +170,24 @@ pub struct Holdings {
 }
 
 impl Holdings {
+    /// Buckets of which the group has missed that they came or left, as one that was recovered may have.
+    #[must_use]
+    pub fn missed(&self, group: GroupId, table: &Table) -> usize {
+        let own = |bucket| {
+            let run = self.owned.iter().find(|(run, _)| (run.first..=run.last).contains(&bucket));
+            run.map(|(_, epoch)| *epoch)
+        };
+        let is_missed = |bucket: &Bucket| {
+            let owner = table.owners.get(*bucket);
+            let settled = owner.actual.filter(|actual| owner.desired == Some(actual.group));
+            settled.is_some_and(|actual| match own(*bucket) {
+                Some(epoch) => actual.group != group && epoch < actual.epoch,
+                None => actual.group == group && self.moves.number_of(*bucket).is_none(),
+            })
+        };
+        (0..BUCKETS).map(Bucket).filter(is_missed).count()
+    }
+
     /// What the group owns and the table does not say.
     #[must_use]
     pub fn claims(&self, group: GroupId, table: &Table) -> Vec<OwnerClaim> {

@@ -1,13 +1,13 @@
 //! The applier on a store whose reads can be made to fail and whose writes can be held back.
 
-use super::{Applier, ApplyCommand, ApplySink, Birth, Failure, Live, Opened, Stats};
+use super::{Applier, ApplyCommand, ApplySink, Birth, Failure, Holdings, Live, Opened, Stats};
 use crate::actors::group::event::{Applied, ApplyItem, Call, ConfirmedRead, ReplyTo, Route};
-use crate::ids::{Generation, GroupId, Index, NodeId, Term};
+use crate::ids::{Bucket, Epoch, Generation, GroupId, Index, NodeId, Term};
 use crate::kv::{Command as Keys, EntryBuilder, Genesis, Reply};
 use crate::net::message::{Answer, Ask, Outcome, Refusal, UnitId, Work};
 use crate::raft::{ChangeKind, Entry, EntryKind, Membership, MembershipChange, SnapshotMeta};
 use crate::rows::{RowGeneration, generation_prefix, meta_key};
-use crate::shard::Table;
+use crate::shard::{Actual, BucketRange, Owner, Table, local_plan};
 use crate::store::state::{BatchNumber, Command, Flaky, ModelStore, Overlay, StateStore};
 use crate::time::{MonoMillis, UnixMillis};
 use bytes::Bytes;
@@ -298,6 +298,24 @@ fn lives_that_are_abandoned_may_be_dropped_and_are_never_the_state() {
     let (newest_rows, reply) = (RowGeneration(0), Box::new(drop));
     bench.turn(vec![ApplyCommand::Reset { group: ONE, newest_rows, reply }]);
     assert_eq!(bench.open(ONE).unwrap().row_generation, RowGeneration(4));
+}
+
+#[test]
+fn buckets_are_missed_that_came_or_left_without_the_group_knowing() {
+    let mut table = Table::found(&local_plan(3, 2)).unwrap();
+    let range = |first, last| BucketRange { first: Bucket(first), last: Bucket(last) };
+    let mut give = |range, group, epoch| {
+        let actual = Some(Actual { group, epoch: Epoch(epoch) });
+        table.owners.set(range, Owner { desired: Some(group), actual });
+    };
+    give(range(0, 16_383), TWO, 5);
+    give(range(0, 9), ONE, 5);
+    let missed = |last, epoch| {
+        let owned = vec![(range(0, last), Epoch(epoch))];
+        Holdings { owned, ..Holdings::default() }.missed(ONE, &table)
+    };
+    assert_eq!([missed(9, 5), missed(6, 5), missed(11, 4)], [0, 3, 2]);
+    assert_eq!(missed(11, 6), 0, "there the table is behind");
 }
 
 #[test]

@@ -251,6 +251,17 @@ impl Admin {
                      let it in anew"
                 ));
             }
+            if board.era().number > 0
+                && board.leads()
+                && board.fresh.load(Relaxed)
+                && let Some(routing) = shared.routing()
+                && let missed @ 1.. = board.holdings().missed(group, routing.table())
+            {
+                troubles.push(format!(
+                    "{group} was recovered from a replica that had missed a move of {missed} buckets, \
+                     which cannot be made up for: take the data into a new cluster"
+                ));
+            }
         }
         troubles
     }

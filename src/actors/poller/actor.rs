@@ -404,9 +404,17 @@ impl Poller {
         let era = shared.replica(GroupId::CONFIG)?.board.era();
         let table = self.seed.tables.borrow().clone()?;
         let from = table.groups.get(&GroupId::CONFIG)?.era();
+        if era.number <= from.number {
+            return None;
+        }
         let recovery = Recovery { era, node: shared.node, disk: self.seed.info.incarnation };
-        let command = ConfigCommand::Recover { group: GroupId::CONFIG, from, recovery };
-        (era.number > from.number).then_some(command)
+        let newer = shared.routing().filter(|known| known.table().version > table.version);
+        let from_newer = newer.and_then(|routing| {
+            let table = routing.table().encode_with_settings().into();
+            let command = ConfigCommand::RecoverFrom { table, from, recovery };
+            (command.level() <= routing.table().feature_level).then_some(command)
+        });
+        from_newer.or(Some(ConfigCommand::Recover { group: GroupId::CONFIG, from, recovery }))
     }
 
     /// By the config group's own word on which groups there are: the table here may be as old as the disk.

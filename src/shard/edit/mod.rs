@@ -15,7 +15,7 @@ use super::change::ConfigCommand;
 use super::owners::Bounds;
 use super::refusal::ConfigRefusal;
 use super::table::Table;
-use crate::ids::TableVersion;
+use crate::ids::{GroupId, TableVersion};
 
 impl Table {
     /// The table after `command`. If that changes nothing it is equal to this one, version and all.
@@ -33,6 +33,10 @@ impl Table {
             }
             ConfigCommand::Recover { group, from, recovery } => {
                 groups::recover(&mut after, *group, *from, *recovery)?;
+            }
+            ConfigCommand::RecoverFrom { table, from, recovery } => {
+                after = self.successor(table).unwrap_or(after);
+                groups::recover(&mut after, GroupId::CONFIG, *from, *recovery)?;
             }
             ConfigCommand::AdoptDisk { node, info } => nodes::adopt_disk(&mut after, *node, info)?,
             ConfigCommand::Replica { group, node, wanted } => {
@@ -86,7 +90,7 @@ impl Table {
             }
         }
         if after != *self {
-            after.version = TableVersion(self.version.0 + 1);
+            after.version = TableVersion(after.version.0 + 1);
             // A helper may choose anew while an operator reads a plan.
             let is_own_choice =
                 matches!(command, ConfigCommand::Help { node, .. } if self.draining.contains(node));
@@ -95,6 +99,17 @@ impl Table {
             }
         }
         Ok(after)
+    }
+
+    /// The table of these bytes, if it is a later version of this one.
+    fn successor(&self, bytes: &[u8]) -> Option<Self> {
+        let line = |table: &Self| (table.cluster, table.stamp().recoveries);
+        let mut later = Self::decode(bytes).ok()?;
+        if later.lacks_settings() {
+            later.settings.clone_from(&self.settings);
+        }
+        let is_whole = !later.lacks_settings();
+        (is_whole && line(&later) == line(self) && later.version > self.version).then_some(later)
     }
 
     /// A plan that was made on this version is still what was meant.

@@ -197,6 +197,40 @@ fn a_group_is_recovered_once_and_the_others_are_left_behind() {
 }
 
 #[test]
+fn a_config_group_goes_on_from_the_tables_that_its_replica_has_missed() {
+    let recover = |story: &mut Story, table: &Table| {
+        let ConfigCommand::Recover { from, recovery, .. } = recovered(0, Era::default(), 3, 7)
+        else {
+            unreachable!("it makes no other")
+        };
+        let table = table.encode_with_settings().into();
+        story.apply_one(ConfigCommand::RecoverFrom { table, from, recovery })
+    };
+    let mut lost = Story::with_three_nodes();
+    lost.apply_one(ConfigCommand::Raise(LEVEL_NEWEST));
+    lost.apply_one(ConfigCommand::AddNode { node: NodeId(4), info: info(4) });
+    let known = Table::clone(lost.machine.newest().expect("a table"));
+    for version in [3, 5_000] {
+        let (mut story, known) =
+            (Story::with_three_nodes(), Table { version: TableVersion(version), ..known.clone() });
+        let next = TableVersion(version + 1);
+        assert_eq!(recover(&mut story, &known), ConfigReply::Changed(next));
+        assert_eq!(recover(&mut story, &known), ConfigReply::Unchanged(next));
+        story.machine.flush_meta(&mut story.rows);
+        let machine = ConfigMachine::open(GROUP, FIRST, &story.rows).unwrap().expect("it is there");
+        let table = machine.newest().expect("a table");
+        assert_eq!((&table.nodes, &table.settings), (&known.nodes, &known.settings));
+        assert_eq!(table.groups[&GROUP].replicas, [NodeId(3)]);
+        let first = machine.read(&story.rows, &ConfigQuery::Version(TableVersion(1))).unwrap();
+        assert_eq!(matches!(first, ConfigReply::Table { .. }), version < VERSIONS_KEPT);
+    }
+    // Its undecided entries have taken it further.
+    lost.apply_one(ConfigCommand::AddNode { node: NodeId(5), info: info(5) });
+    assert_eq!(recover(&mut lost, &known), ConfigReply::Changed(TableVersion(5)));
+    assert_eq!(lost.machine.newest().expect("a table").nodes.len(), 5);
+}
+
+#[test]
 fn a_later_era_of_the_config_group_makes_a_newer_table() {
     let mut story = Story::with_three_nodes();
     let before = story.machine.newest().expect("a table").stamp();

@@ -72,6 +72,7 @@ fn row(request: &AdminRequest) -> [Verdict; 3] {
             Change::Init(_)
             | Change::NodeAddress { .. }
             | Change::Recover { .. }
+            | Change::RecoverFrom { .. }
             | Change::AdoptDisk { .. }
             | Change::OwnerReport(_)
             | Change::Help { .. }
