@@ -33,6 +33,9 @@ pub struct Life {
     /// The cluster was born in this life of the process, and is about to use all that its nodes know. Written by
     /// the poller.
     pub newborn: AtomicBool,
+    /// Since the last connection was made, a peer has said that this node was removed. Written by the endpoint's
+    /// thread.
+    pub(super) dismissed: AtomicBool,
     /// Seconds that the wall clock is said to be ahead, for tests. Written by the admin's side.
     pub shift: AtomicI64,
 }

@@ -157,6 +157,15 @@ impl Shared {
         self.routing.read().expect("no panic while held").clone()
     }
 
+    /// Whether this node was removed, by the word of a peer: nobody sends it the table that says so.
+    pub fn is_dismissed(&self) -> bool {
+        self.life.dismissed.load(Ordering::Relaxed)
+            && self.routing().is_some_and(|routing| {
+                let config = routing.table().groups.get(&GroupId::CONFIG).into_iter();
+                !config.flat_map(|info| &info.replicas).any(|node| self.peers.is_connected(*node))
+            })
+    }
+
     /// A newer table is known.
     pub fn set_routing(&self, routing: Arc<Routing>) {
         self.policies.adopt(routing.table());

@@ -7,6 +7,7 @@ use crate::cluster::Cluster;
 use crate::newcomer::{LIMIT, Newcomer, asked, ran, wait_for_table};
 use crate::outside;
 use crate::resp::Client;
+use crate::talk::{eventually, says};
 
 #[test]
 fn a_fourth_node_joins_takes_over_a_place_and_goes_for_good() {
@@ -50,7 +51,12 @@ fn a_fourth_node_joins_takes_over_a_place_and_goes_for_good() {
         std::thread::sleep(Duration::from_millis(100));
     }
 
+    let mut listener = cluster.client(3);
+    says(&mut listener, "SUBSCRIBE news", "subscribe");
     ran(&cluster, &["--timeout", "60", "node", "remove", "3"]);
+    eventually("the removed node is not ready", || cluster.http_get(3, "/readyz").0 == 503);
+    assert!(listener.read().is_err(), "it lets its clients go");
+    says(&mut cluster.client(3), "GET k", "CLUSTERDOWN this node was removed");
     let table = ran(&cluster, &["query"]);
     let nodes: Vec<u64> = table["nodes"]
         .as_array()

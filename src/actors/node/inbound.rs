@@ -5,7 +5,7 @@ use super::birth::Birthplace;
 use crate::actors::detours;
 use crate::actors::group::event::{Event, ReplyTo};
 use crate::actors::group::message::GroupMessage;
-use crate::actors::identity::Kinship;
+use crate::actors::identity::{DISMISSED, Kinship};
 use crate::actors::mailbox::Undelivered;
 use crate::actors::metrics;
 use crate::actors::notices;
@@ -289,6 +289,7 @@ impl Inbound for NodeInbound {
 
     fn connected(&self, peer: NodeId, hello: &Hello, _: u16) {
         self.shared.peers.links.opened(peer, hello.incarnation);
+        self.shared.life.dismissed.store(false, Relaxed);
         let is_stranger = !self.shared.kinship(peer, hello.incarnation).counts();
         metrics::peer_stranger(peer, is_stranger);
         if is_stranger {
@@ -330,6 +331,12 @@ impl Inbound for NodeInbound {
                     }
                 }
             }
+        }
+    }
+
+    fn dismissed(&self, peer: NodeId) {
+        if !self.shared.life.dismissed.swap(true, Relaxed) {
+            tracing::error!(%peer, "a peer says that {DISMISSED}");
         }
     }
 

@@ -11,7 +11,7 @@
 //! to hear of a leader if there were one ([`PATIENCE_MILLIS`]), and then no longer.
 
 use crate::actors::board::Board;
-use crate::actors::identity::Kinship;
+use crate::actors::identity::{DISMISSED, Kinship};
 use crate::actors::shared::Shared;
 use crate::ids::{GroupId, Incarnation, NodeId};
 use crate::net::http::Readiness;
@@ -79,10 +79,7 @@ impl Doorkeeper {
             return readiness;
         };
         match Kinship::of(table, seen.node, seen.disk) {
-            Kinship::Barred => readiness.reasons.push(
-                "this node was removed, or its disk was replaced by another one: stop this process"
-                    .into(),
-            ),
+            Kinship::Barred => readiness.reasons.push(DISMISSED.into()),
             Kinship::Stranger if self.may_be_helped(GroupId::CONFIG, seen) => readiness
                 .reasons
                 .push("its disk is new, and the cluster has not taken it back yet".into()),
@@ -190,6 +187,9 @@ pub(super) fn judge(
             is_led: &is_led,
         };
         let mut readiness = doorkeeper.lock().unwrap_or_else(PoisonError::into_inner).judge(&seen);
+        if shared.is_dismissed() {
+            readiness.reasons = vec![DISMISSED.into()];
+        }
         let leaderless = boards.iter().filter(|(_, board)| board.leader().is_none());
         readiness.groups_without_leader = leaderless.map(|(group, _)| *group).collect();
         readiness

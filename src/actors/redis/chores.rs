@@ -7,6 +7,7 @@ use super::{audit, sentinel};
 use crate::actors::policy::Policy;
 use crate::actors::shared::Shared;
 use crate::actors::tallies;
+use crate::kv::parse::KillFilter;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -50,6 +51,7 @@ async fn watch_policy(registry: &Registry, shared: &Shared) {
 }
 
 async fn each_second(port: &PortContext, shared: &Shared) {
+    let mut was_dismissed = false;
     loop {
         let began = Instant::now();
         sleep(Duration::from_secs(1)).await;
@@ -58,6 +60,11 @@ async fn each_second(port: &PortContext, shared: &Shared) {
         let newcomer = Login::new(shared.policies.current(), port.settings.password.clone());
         if !newcomer.is_in() {
             port.registry.end_strangers(AUTHENTICATION_TIMEOUT);
+        }
+        // Who listens or waits here would never hear anything again.
+        let is_dismissed = shared.is_dismissed();
+        if !std::mem::replace(&mut was_dismissed, is_dismissed) && is_dismissed {
+            port.registry.kill(0, &KillFilter::default());
         }
     }
 }

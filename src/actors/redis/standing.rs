@@ -17,7 +17,9 @@ pub(super) fn knows_users(shared: &Shared) -> bool {
             || shared.boards().values().any(|board| board.leads())
     };
     let has_waited = || now.0 >= PATIENCE_MILLIS && has_company();
-    !shared.policies.is_behind(now) && (shared.policies.is_confirmed() || has_waited())
+    !shared.is_dismissed()
+        && !shared.policies.is_behind(now)
+        && (shared.policies.is_confirmed() || has_waited())
 }
 
 /// Whether no change can have passed it by.

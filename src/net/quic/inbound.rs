@@ -39,6 +39,9 @@ pub trait Inbound: Send + Sync + 'static {
     /// Frames that arrived together.
     fn frames(&self, from: NodeId, lane: Lane, frames: Vec<Bytes>);
 
+    /// A peer says that this node, or its disk, belongs to the cluster no more.
+    fn dismissed(&self, _peer: NodeId) {}
+
     /// The connection is gone, and with it what was queued for it.
     fn disconnected(&self, peer: NodeId, reason: &str);
 

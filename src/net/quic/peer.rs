@@ -204,8 +204,8 @@ impl PeerTask {
                     Ok(greeted) => return Some(greeted),
                     Err(error) => {
                         self.common.stats.dials_failed.one();
-                        if matches!(error, GreetError::RefusedByPeer(_)) {
-                            self.common.stats.refused_by_peer.one();
+                        if let GreetError::RefusedByPeer(refusal) = &error {
+                            self.refused_by_peer(refusal);
                         }
                         redial.failed(&error.to_string());
                     }
@@ -215,6 +215,13 @@ impl PeerTask {
         tokio::select! {
             greeted = obtained => greeted,
             _ = stopped(&mut stop) => None,
+        }
+    }
+
+    fn refused_by_peer(&self, refusal: &CloseReason) {
+        self.common.stats.refused_by_peer.one();
+        if matches!(refusal.code, CloseCode::Removed | CloseCode::Barred) {
+            self.common.inbound.dismissed(self.handle.id());
         }
     }
 
@@ -312,8 +319,8 @@ impl PeerTask {
             }
             let refusal = tokio::select! {
                 error = connection.closed() => {
-                    if closed_by_peer(&error).is_some_and(|refusal| refusal.code != CloseCode::Closing) {
-                        self.common.stats.refused_by_peer.one();
+                    if let Some(refusal) = closed_by_peer(&error).filter(|it| it.code != CloseCode::Closing) {
+                        self.refused_by_peer(&refusal);
                     }
                     return End::Lost(describe(&error));
                 }

@@ -1,6 +1,7 @@
 //! Whether a connection may do what it asks for.
 
 use super::Connection;
+use crate::actors::identity::DISMISSED;
 use crate::actors::redis::denials::{Context, Denied};
 use crate::actors::redis::{audit, standing};
 use crate::kv::ReplyError;
@@ -70,21 +71,25 @@ impl Connection {
             _ => REQUEST_TIMEOUT,
         };
         let mut knows = standing::knows_users(&self.shared);
-        while !knows && began.elapsed() < patience {
+        while !knows && !self.shared.is_dismissed() && began.elapsed() < patience {
             tokio::time::sleep(LOOK).await;
             knows = standing::knows_users(&self.shared);
         }
         self.follow_policy();
+        if knows || is_harmless { Ok(()) } else { Err(self.users_unknown()) }
+    }
+
+    fn users_unknown(&self) -> ReplyError {
         let why = match self.shared.routing() {
-            _ if knows || is_harmless => return Ok(()),
             None => {
                 "the cluster is not initialised, or this node is not yet part of it; see 'eraftctl init'"
             }
+            Some(_) if self.shared.is_dismissed() => DISMISSED,
             Some(_) => {
                 "this node has not heard from the others who may log in; see 'eraftctl status'"
             }
         };
-        Err(ReplyError::new("CLUSTERDOWN", format!("{why} (not done)")))
+        ReplyError::new("CLUSTERDOWN", format!("{why} (not done)"))
     }
 
     /// Refuses what the client may not do.
@@ -128,21 +133,26 @@ impl Connection {
         let name = user.unwrap_or(DEFAULT_USER.as_bytes());
         // Any will do, but who gives nothing else expects that it is needed.
         if user.is_none() && self.caller.login.user(name).is_some_and(|user| user.is_open()) {
-            return Err(ReplyError::err(
+            return Err(self.if_sure(ReplyError::err(
                 "AUTH <password> called without any password configured for the default user. \
                  Are you sure your configuration is correct?",
-            ));
+            )));
         }
         if !self.caller.login.log_in(name, password) {
             self.log(Denied::new("auth", Context::TopLevel, b"AUTH", name));
             audit::failed_login(&self.caller, name);
-            return Err(ReplyError::new(
+            return Err(self.if_sure(ReplyError::new(
                 "WRONGPASS",
                 "invalid username-password pair or user is disabled.",
-            ));
+            )));
         }
         self.show_user();
         Ok(())
+    }
+
+    /// Clients give up when their password is refused, and try again when a node is down.
+    fn if_sure(&self, refusal: ReplyError) -> ReplyError {
+        if standing::knows_users(&self.shared) { refusal } else { self.users_unknown() }
     }
 }
 
