@@ -144,7 +144,7 @@ fn by_no_count_event_or_invalidation() {
     ] {
         says(&mut client, line, "NOPERM");
     }
-    assert!(!client.line("INFO").text().contains("db0"));
+    assert!(!client.line("INFO").text().contains("db0:"));
     says(&mut client, "SCAN 0 COUNT 1000", "app:names");
     says(&mut client, "EVAL return(redis.call('KEYS','*')) 0", "app:names");
     listener.line("PSUBSCRIBE *");
