@@ -73,10 +73,18 @@ struct Parser<'a> {
 
 /// Reads a script; what is wrong with it comes with the line.
 pub(super) fn parse(text: &[u8], grammar: Grammar) -> Result<FunctionBody, (u32, String)> {
-    let is_exact = grammar == Grammar::Exact;
-    let plain = (is_exact && text.contains(&b'\r')).then(|| with_plain_lines(text));
+    if grammar != Grammar::Exact || !text.contains(&b'\r') {
+        return parse_lines(text, grammar);
+    }
+    // What earlier releases have taken stays a script, such as one with a bare CR in quotes.
+    let as_before = |wrong| parse_lines(text, grammar).map_err(|_| wrong);
+    parse_lines(&with_plain_lines(text), grammar).or_else(as_before)
+}
+
+/// The same where only LF ends a line.
+fn parse_lines(text: &[u8], grammar: Grammar) -> Result<FunctionBody, (u32, String)> {
     let mut parser = Parser {
-        lexer: Lexer::new(plain.as_deref().unwrap_or(text), is_exact),
+        lexer: Lexer::new(text, grammar == Grammar::Exact),
         grammar,
         token: Token::End,
         ahead: None,

@@ -25,6 +25,7 @@ fn lua_answers_as_in_redis() {
         ("return 10^-5 == 1e-5 and math.pow(10, -11) == 1e-11 and 1 or 0", 0, 1),
         ("return redis.sha1hex(0.1 + 0.2) == redis.sha1hex('0.3') and 1 or 0", 0, 1),
         ("return #[[a\r\nb]]", 4, 3),
+        ("return #'a\rb'", 3, 3),
         ("return cmsgpack.pack({}):byte()", 0x80, 0x90),
         ("return #redis.call('command', 'getkeysandflags', 'hincrby', 'h', 'f', 1)[1][2]", 2, 3),
         ("return #redis.call('command', 'info', 'smismember')[1][9][1][2]", 1, 2),
