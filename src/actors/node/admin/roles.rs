@@ -152,6 +152,7 @@ mod tests {
         ("PreferLeader", "a..."),
         ("Configure", "a..."),
         ("Help", "...."),
+        ("RecoverFrom", "...."),
     ];
 
     /// The question of this number, all of whose fields are nothing; `None` if there is none.
