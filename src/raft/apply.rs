@@ -90,9 +90,15 @@ impl Apply {
         *self = Self::new(index);
     }
 
-    /// Whether the next Ready would carry a page.
+    /// Whether the next Ready would carry a page, or ask for one.
     #[inline]
-    pub(super) fn has_page(&self, log: &Log, config: &Config) -> bool {
+    pub(super) fn has_work(&self, log: &Log, config: &Config) -> bool {
+        self.handed < log.appliable()
+            && (self.has_page(log, config) || self.wants_fetch(log, config))
+    }
+
+    #[inline]
+    fn has_page(&self, log: &Log, config: &Config) -> bool {
         self.wants_page(log, config)
             && (!self.staged.is_empty() || self.handed.next() >= log.tail_first())
     }
@@ -119,7 +125,7 @@ impl Apply {
 
     /// Whether the next page is to be read from disk, and nobody was asked yet.
     #[inline]
-    pub(super) fn wants_fetch(&self, log: &Log, config: &Config) -> bool {
+    fn wants_fetch(&self, log: &Log, config: &Config) -> bool {
         self.reading == Reading::No
             && self.staged.is_empty()
             && self.wants_page(log, config)

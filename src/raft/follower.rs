@@ -79,7 +79,7 @@ impl Raft {
             if first.index <= self.log.last_index() {
                 self.log.truncate(first.index);
             }
-            for entry in entries.drain(same..) {
+            for entry in entries.into_iter().skip(same) {
                 self.log.push(entry);
             }
         }
@@ -129,6 +129,7 @@ impl Raft {
     }
 
     /// The answer goes the way that the append came.
+    #[inline]
     fn answer_append(
         &mut self,
         leader: NodeId,
@@ -138,9 +139,8 @@ impl Raft {
     ) {
         // A secretary does not know whose acknowledgements count: who is not sure to be a member, by this very
         // disk, says nothing, and is soon asked directly.
-        let is_sure = self.config.observer
-            || self.config.disk.is_none_or(|disk| self.membership.holds(self.config.id, disk));
-        if via.is_some() && !is_sure {
+        let is_member = |disk| self.membership.holds(self.config.id, disk);
+        if via.is_some() && !self.config.observer && !self.config.disk.is_none_or(is_member) {
             return;
         }
         let (to, body) = match via {

@@ -131,6 +131,7 @@ impl Log {
     }
 
     /// Adds an entry after the last.
+    #[inline]
     pub(super) fn push(&mut self, entry: Entry) {
         self.terms.push(entry.index, entry.term);
         self.tail_bytes += entry.cost();
@@ -170,6 +171,7 @@ impl Log {
     }
 
     /// Makes `entries` those to be written: all that were not handed out yet.
+    #[inline]
     pub(super) fn hand_out(&mut self, entries: &mut Vec<Entry>) {
         entries.clear();
         self.slice_into(self.handed.next(), self.last_index(), usize::MAX, entries);
@@ -199,14 +201,15 @@ impl Log {
     }
 
     /// Entries `from..=through` up to `bytes_max` in all, but at least one; all must be in memory.
+    #[inline]
     pub(super) fn slice(&self, from: Index, through: Index, bytes_max: usize) -> Vec<Entry> {
-        let mut entries = Vec::new();
+        let mut entries = Vec::with_capacity(usize::from(from == through));
         self.slice_into(from, through, bytes_max, &mut entries);
         entries
     }
 
     /// Adds the same to `entries`.
-    #[inline]
+    #[inline(always)]
     pub(super) fn slice_into(
         &self,
         from: Index,
@@ -219,21 +222,34 @@ impl Log {
         }
         let first = self.tail_first();
         assert!(from >= first && through <= self.last_index(), "only the tail is in memory");
-        let (start, mut bytes) = (position(from, first), 0usize);
+        let start = position(from, first);
+        if from == through {
+            entries.push(self.tail[start].clone());
+        } else {
+            self.run_into(start, position(through, first), bytes_max, entries);
+        }
+    }
+
+    /// The same for several, by their places in the tail.
+    fn run_into(&self, start: usize, last: usize, bytes_max: usize, entries: &mut Vec<Entry>) {
+        let mut bytes = 0usize;
         let fits = |at: &usize| {
             bytes = bytes.saturating_add(self.tail[*at].cost());
             *at == start || bytes <= bytes_max
         };
-        let count = (start..=position(through, first)).take_while(fits).count();
+        let count = (start..=last).take_while(fits).count();
         entries.extend((start..start + count).map(|at| self.tail[at].clone()));
     }
 
     /// Drops the oldest entries from memory while there are too many bytes of them: those that are
     /// durable and `applying` (handed out to be applied), and, past twice the limit, also those that
     /// would still have to be applied; they are read from disk then.
+    #[inline]
     pub(super) fn evict(&mut self, applying: Index) {
-        self.release(applying, self.tail_bytes_max);
-        self.release(self.durable, self.tail_bytes_max.saturating_mul(2));
+        if self.tail_bytes > self.tail_bytes_max {
+            self.release(applying, self.tail_bytes_max);
+            self.release(self.durable, self.tail_bytes_max.saturating_mul(2));
+        }
     }
 
     /// Drops entries up to `through` from memory, the oldest first, until so many bytes are left.

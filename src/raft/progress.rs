@@ -197,11 +197,14 @@ impl Progress {
             return None;
         }
         let asked = self.due || news.entries || news.commit;
+        let waits = self.next <= log.last_index();
+        if !asked && !waits {
+            return None;
+        }
         if self.next.prev() < log.base_index() {
             // A peer that nobody has heard of gets no snapshot: it may not exist any more.
             return (asked && self.active && self.is_alive(config)).then_some(Step::Snapshot);
         }
-        let waits = self.next <= log.last_index();
         let (entries, send) = if self.state == ProgressState::Probe {
             (waits, asked)
         } else {

@@ -69,6 +69,15 @@ pub fn joint_vote(
 pub fn majority_reached(voters: &[NodeId], reached: impl Fn(NodeId) -> u64) -> u64 {
     // Groups are small: up to this many voters nothing is allocated.
     const ON_STACK: usize = 16;
+    match *voters {
+        [] => return u64::MAX,
+        // The middle one.
+        [first, second, third] => {
+            let (first, second) = (reached(first), reached(second));
+            return reached(third).clamp(first.min(second), first.max(second));
+        }
+        _ => {}
+    }
     let mut stack = [0; ON_STACK];
     let mut heap = Vec::new();
     let numbers = if voters.len() <= ON_STACK {
@@ -77,9 +86,6 @@ pub fn majority_reached(voters: &[NodeId], reached: impl Fn(NodeId) -> u64) -> u
         heap.resize(voters.len(), 0);
         &mut heap[..]
     };
-    if numbers.is_empty() {
-        return u64::MAX;
-    }
     for (number, &voter) in numbers.iter_mut().zip(voters) {
         *number = reached(voter);
     }

@@ -115,7 +115,10 @@ impl Outbox {
                 std::mem::swap(collected, used);
             }
         }
-        ready.restart = self.restart.take();
+        // It is large, and hardly ever there.
+        if ready.restart.is_some() || self.restart.is_some() {
+            ready.restart = self.restart.take();
+        }
         exchange(&mut self.messages, &mut ready.messages);
         exchange(&mut self.after_persist, &mut ready.after_persist);
         exchange(&mut self.read_states, &mut ready.read_states);
@@ -157,17 +160,19 @@ fn acknowledged(body: &mut MessageBody) -> Option<(Option<u64>, &mut Index)> {
 
 impl Raft {
     /// Sends at once, in the current term.
+    #[inline]
     pub(super) fn send(&mut self, to: NodeId, body: MessageBody) {
         self.send_in(self.term, to, body);
     }
 
     /// Sends at once, in a term that may not be the current one (pre-votes).
+    #[inline]
     pub(super) fn send_in(&mut self, term: Term, to: NodeId, body: MessageBody) {
         self.outbox.messages.push(Message { from: self.config.id, to, term, body });
     }
 
     /// Sends what may leave only when everything before it is durable.
-    #[inline]
+    #[inline(always)]
     pub(super) fn send_after_persist(&mut self, to: NodeId, mut body: MessageBody) {
         let (from, term) = (self.config.id, self.term);
         if !self.outbox.joins(to, term, &mut body) {
@@ -183,8 +188,7 @@ impl Raft {
             || self.vote_changed()
             || self.has_to_mark_commit()
             || self.soft_state() != self.soft_handed
-            || self.apply.has_page(&self.log, &self.config)
-            || self.apply.wants_fetch(&self.log, &self.config)
+            || self.apply.has_work(&self.log, &self.config)
             || self.has_to_send()
     }
 
@@ -225,8 +229,8 @@ impl Raft {
 
         self.apply.take_page(&self.log, &self.config, &mut ready.committed);
         self.log.evict(self.apply.handed_index());
-        ready.soft = Some(self.soft_state()).filter(|soft| *soft != self.soft_handed);
-        self.soft_handed = self.soft_state();
+        let soft = self.soft_state();
+        ready.soft = (std::mem::replace(&mut self.soft_handed, soft) != soft).then_some(soft);
     }
 
     pub(super) fn soft_state(&self) -> SoftState {
@@ -256,6 +260,7 @@ impl Raft {
     }
 
     /// Whether a leader has something to send that is not in the outbox yet.
+    #[inline]
     fn has_to_send(&self) -> bool {
         let RoleState::Leader(leader) = &self.role else {
             return false;

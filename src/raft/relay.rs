@@ -66,6 +66,9 @@ impl Raft {
             // Not every peer is in the first message, so each remembers what is new.
             peer.due |= peer.relay.is_some() && news.commit;
         }
+        if leader.staff.desks.is_empty() {
+            return;
+        }
         let present = leader.staff.desks.iter().filter(|desk| desk.present);
         for by in present.map(|desk| desk.id).collect::<Vec<_>>() {
             while self.relay_by(by) {}

@@ -68,6 +68,7 @@ impl Raft {
         true
     }
 
+    #[inline]
     fn send_append(&mut self, to: NodeId, prev_index: Index, entries: Vec<Entry>) {
         let prev_term = self.log.term(prev_index).expect("what is compacted is not sent");
         let commit = self.log.commit();
