@@ -1,6 +1,6 @@
-//! The time that a script takes, estimated alike on every replica. Its steps tell too little: it takes as many for
-//! a command that is quick as for one that goes through thousands of elements, so an endless loop could hold up its
-//! group for hours.
+//! The time that a script or a command takes, estimated alike on every replica. A script's steps tell too little: it
+//! takes as many for a command that is quick as for one that goes through thousands of elements, so an endless loop
+//! could hold up its group for hours.
 //!
 //! A unit is about ten nanoseconds. The prices are rough, and come from loops of one call each. They
 //! are part of the replicated state machine: to change one, a new feature level is needed.
@@ -36,38 +36,65 @@ pub enum Cost {
     Units(u64),
 }
 
-/// What has been spent.
+impl Cost {
+    #[inline]
+    fn units(self) -> u64 {
+        match self {
+            Self::Bytes(bytes) => bytes as u64 / 64,
+            Self::Row(bytes) => 80 + bytes as u64 / 32,
+            Self::Touch => 25,
+            Self::Search(bytes) => bytes as u64 / 8,
+            Self::Scan(count) | Self::Values(count) => count as u64 / 2,
+            Self::Look(bytes) => 3 + bytes as u64 / 16,
+            Self::Elements(count) => count as u64 * 12,
+            Self::Buckets(count) => count as u64 * 2,
+            Self::Pairs(count) => count as u64 / 4,
+            Self::Digits(count) => count as u64 * 6,
+            Self::Units(units) => units,
+        }
+    }
+}
+
+/// What has been spent, and how much may be.
 #[derive(Debug, Default)]
-pub struct Effort(Cell<u64>);
+pub struct Effort {
+    spent: Cell<u64>,
+    most: Cell<Option<u64>>,
+}
 
 impl Effort {
     /// Counts something.
     #[inline]
     pub fn spend(&self, cost: Cost) {
-        let units = match cost {
-            Cost::Bytes(bytes) => bytes as u64 / 64,
-            Cost::Row(bytes) => 80 + bytes as u64 / 32,
-            Cost::Touch => 25,
-            Cost::Search(bytes) => bytes as u64 / 8,
-            Cost::Scan(count) | Cost::Values(count) => count as u64 / 2,
-            Cost::Look(bytes) => 3 + bytes as u64 / 16,
-            Cost::Elements(count) => count as u64 * 12,
-            Cost::Buckets(count) => count as u64 * 2,
-            Cost::Pairs(count) => count as u64 / 4,
-            Cost::Digits(count) => count as u64 * 6,
-            Cost::Units(units) => units,
-        };
-        self.0.set(self.0.get().saturating_add(units));
+        self.spent.set(self.spent.get().saturating_add(cost.units()));
     }
 
     /// Units so far.
     #[must_use]
     pub fn spent(&self) -> u64 {
-        self.0.get()
+        self.spent.get()
     }
 
     /// The same, and it begins anew.
     pub fn take(&self) -> u64 {
-        self.0.take()
+        self.spent.take()
+    }
+
+    /// From now on so many units may be spent, or any number.
+    pub fn limit(&self, most: Option<u64>) {
+        self.most.set(most);
+    }
+
+    /// Whether this would still be within the limit.
+    #[inline]
+    #[must_use]
+    pub fn affords(&self, cost: Cost) -> bool {
+        self.most.get().is_none_or(|most| self.spent().saturating_add(cost.units()) <= most)
+    }
+
+    /// Whether it is beyond the limit.
+    #[must_use]
+    pub fn is_over(&self) -> bool {
+        !self.affords(Cost::Units(0))
     }
 }

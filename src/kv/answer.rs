@@ -1,6 +1,7 @@
 //! How a command ends.
 
 use super::reply::{Redirect, Reply, ReplyError};
+use crate::effort::Effort;
 
 /// What becomes of a command.
 pub(in crate::kv) type Answer = Result<Reply, Fault>;
@@ -37,4 +38,12 @@ impl From<DamagedRow> for Fault {
     fn from(row: DamagedRow) -> Self {
         Self::Damaged(row)
     }
+}
+
+/// Ends a command that has taken too long. Whoever asks has changed nothing yet.
+pub(in crate::kv) fn check_time(effort: &Effort) -> Result<(), Fault> {
+    if effort.is_over() {
+        return Err(ReplyError::err("the command takes too long, ask for less at a time").into());
+    }
+    Ok(())
 }

@@ -10,19 +10,24 @@ use crate::effort::{Cost, Effort};
 /// Whether all of `text` matches `pattern`.
 #[must_use]
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
-    compare(pattern, text, &mut 0)
+    compare(pattern, text, &mut 0, |_| true)
 }
 
-/// The same, and what it takes is counted.
+/// The same, and what it takes is counted. Once that is [too much](Effort::is_over), the answer means nothing.
 pub(in crate::kv) fn matches_with(pattern: &[u8], text: &[u8], effort: &Effort) -> bool {
     let mut pairs = 0;
-    let does = compare(pattern, text, &mut pairs);
+    let does = compare(pattern, text, &mut pairs, |pairs| effort.affords(Cost::Pairs(pairs)));
     effort.spend(Cost::Pairs(pairs));
     does
 }
 
 #[inline]
-fn compare(pattern: &[u8], text: &[u8], pairs: &mut usize) -> bool {
+fn compare(
+    pattern: &[u8],
+    text: &[u8],
+    pairs: &mut usize,
+    goes_on: impl Fn(usize) -> bool,
+) -> bool {
     let (mut at, mut read) = (0, 0);
     // Behind the last `*`: the rest of the pattern, and where the text that it must match begins.
     let mut retry: Option<(usize, usize)> = None;
@@ -30,6 +35,9 @@ fn compare(pattern: &[u8], text: &[u8], pairs: &mut usize) -> bool {
         let rest = &pattern[at..];
         // A class may take all the rest.
         *pairs += if rest.first() == Some(&b'[') { rest.len() } else { 1 };
+        if !goes_on(*pairs) {
+            return false;
+        }
         if rest.first() == Some(&b'*') {
             at += 1;
             retry = Some((at, read));

@@ -55,6 +55,9 @@ pub trait Host {
         None
     }
 
+    /// The script is over, and has taken so many units of [effort](crate::effort), its steps among them.
+    fn ended(&mut self, _effort: u64) {}
+
     /// Carries out a function, by the name under which [`Host::global`] gave it.
     ///
     /// # Errors
@@ -567,5 +570,6 @@ impl Drop for Vm<'_> {
         self.frames.clear();
         self.stack.clear();
         self.meter.clear();
+        self.host.ended(self.meter.effort_spent().saturating_add(self.meter.steps_taken()));
     }
 }

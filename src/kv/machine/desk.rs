@@ -15,7 +15,13 @@ use bytes::Bytes;
 use std::collections::BTreeMap;
 
 /// With more bytes it is cleared before the entry is over.
-pub(super) const DESK_BYTES_MAX: usize = 4 * 1024 * 1024;
+const DESK_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// The same for nodes that have changed, of which a short command may bring 16 KiB. That is more than an entry may
+/// write, so nothing is written twice because of it.
+pub(super) const NODE_BYTES_MAX: usize = 256 * 1024 * 1024;
+/// From these feature levels on.
+const DESK_LEVEL: u32 = 4;
+const NODES_LEVEL: u32 = 15;
 
 /// A data row, and what happened to its key.
 pub(super) type RowEvent = (Vec<u8>, Class, &'static str);
@@ -27,6 +33,8 @@ pub(super) struct Desk {
     pub(super) keys: BTreeMap<Vec<u8>, (Slot, Entry)>,
     /// What they and their changes take, about.
     pub(super) bytes: usize,
+    /// What their nodes take that have changed.
+    pub(super) node_bytes: usize,
     /// What was put here since those that had not changed went, about.
     looked_at: usize,
     /// The events of the last command, if anybody listens.
@@ -34,6 +42,11 @@ pub(super) struct Desk {
 }
 
 impl Desk {
+    pub(super) fn is_full(&self, level: u32) -> bool {
+        level >= DESK_LEVEL && self.bytes > DESK_BYTES_MAX
+            || level >= NODES_LEVEL && self.node_bytes > NODE_BYTES_MAX
+    }
+
     /// Notes the events of the last command, and which keys came and went with them.
     pub(super) fn tell(&mut self, notes: &Notes) {
         for (row, class, event) in self.events.drain(..) {

@@ -1,6 +1,5 @@
 //! From a command to the function that carries it out. Every command is named once here.
 
-use super::desk::DESK_BYTES_MAX;
 use super::fault::{Answer, Fault};
 use super::state::{Machine, Moment};
 use super::whole::count_reply;
@@ -23,6 +22,15 @@ const FORGOTTEN_MAX: usize = 10_000;
 const WHOLE_LEVEL: u32 = 12;
 
 impl Machine {
+    /// Carries out a command of an entry, or of a transaction, if there is room and time for it.
+    pub(super) fn run_admitted(&mut self, rows: &mut impl Rows, command: &Command) -> Answer {
+        self.budget.admit(command)?;
+        self.begin_command()?;
+        let answer = self.run(rows, command);
+        self.end_command();
+        answer
+    }
+
     /// Carries out any command.
     pub(super) fn run(&mut self, rows: &mut impl Rows, command: &Command) -> Answer {
         if let Command::Words(words) = command {
@@ -133,9 +141,8 @@ impl Machine {
         let answer = self.run_words(rows, &mut desk, words, self.meta.time, &self.budget, None);
         desk.tell(&self.notes);
         desk.bytes += words.bytes();
-        let is_full = self.budget.level() >= 4 && desk.bytes > DESK_BYTES_MAX;
         self.desk = desk;
-        if is_full {
+        if self.desk.is_full(self.budget.level()) {
             self.clear_desk(rows);
         }
         if !words.is_write() {
@@ -172,8 +179,7 @@ impl Machine {
         let commands = &commands[..commands.len() - left_out];
         let mut replies = Vec::with_capacity(commands.len());
         for command in commands {
-            let admitted = self.budget.admit(command).map_err(Fault::from);
-            let reply = match admitted.and_then(|()| self.run(rows, command)) {
+            let reply = match self.run_admitted(rows, command) {
                 Err(Fault::Refused(error)) => error.into(),
                 answer => answer?,
             };
@@ -183,6 +189,19 @@ impl Machine {
             replies.push(reply);
         }
         Ok(Reply::Array(replies))
+    }
+
+    /// Answers a read that is no part of an entry, if there is time for it.
+    pub(super) fn answer_in_time(
+        &self,
+        rows: &impl Rows,
+        command: &Command,
+        now: UnixMillis,
+    ) -> Answer {
+        self.begin_command()?;
+        let answer = self.answer(rows, command, now.max(self.meta.time));
+        self.end_command();
+        answer
     }
 
     /// Answers a command that is no write, at this time (see [`Machine::read`]).

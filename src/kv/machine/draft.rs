@@ -10,6 +10,7 @@ use super::texts;
 use crate::database;
 use crate::effort::{Cost, Effort};
 use crate::ids::{Bucket, Epoch};
+use crate::kv::answer::check_time;
 use crate::kv::events::Class;
 use crate::kv::flow::{self, Hearer, Outlet, Told};
 use crate::kv::hash::key_hash;
@@ -55,6 +56,7 @@ struct Here<'a, R> {
     row: Option<Vec<u8>>,
     events: RefCell<Vec<RowEvent>>,
     grown: Cell<usize>,
+    node_bytes: Cell<usize>,
 }
 
 /// Steps of a script for which a node is read and gone through.
@@ -68,6 +70,10 @@ impl<R: Rows> Nodes for Here<'_, R> {
         }
         self.works(NODE_STEPS);
         self.rows.get(&self.layout.part(self.home.0, self.home.1, tree, number))
+    }
+
+    fn changed(&self, bytes: usize) {
+        self.node_bytes.update(|before| before + bytes);
     }
 
     fn effort(&self) -> &Effort {
@@ -182,8 +188,13 @@ impl Machine {
             Draft { machine: self, rows, desk, random: words.random(), lookups, ground };
         let run = words.spec().run.expect("it has been looked up for that");
         let reply = run(&mut draft, words.as_slice())?;
+        if !words.is_write() {
+            // A pattern may have been given up.
+            check_time(&self.effort)?;
+        }
         draft.desk.events = draft.ground.events.take();
         draft.desk.bytes += draft.ground.grown.get();
+        draft.desk.node_bytes += draft.ground.node_bytes.get();
         // Clients know their keys without the mark of a database.
         let is_marked = || words.keys().next().is_some_and(|key| database::split(key).0 > 0);
         if !words.names_keys() || !is_marked() {
@@ -251,6 +262,7 @@ impl Machine {
             row: None,
             events: RefCell::default(),
             grown: Cell::new(0),
+            node_bytes: Cell::new(0),
         }
     }
 

@@ -4,6 +4,7 @@ use super::budget::Budget;
 use super::fault::{Answer, Fault};
 use super::state::Machine;
 use crate::controls::{Control, active, wall};
+use crate::effort::Cost;
 use crate::ids::Bucket;
 use crate::kv::acl::Rights;
 use crate::kv::calls::Call;
@@ -40,15 +41,15 @@ impl<R: Rows> Keeper for Writing<'_, R> {
     }
 
     fn work(&mut self) -> u64 {
-        self.machine.work.take()
+        self.machine.take_work()
     }
 
     fn effort(&mut self) -> u64 {
         self.machine.effort.take()
     }
 
-    fn ran_away(&self) {
-        self.machine.runaways.count();
+    fn ended(&self, effort: Cost, ran_away: bool) {
+        self.machine.script_ended(effort, ran_away);
     }
 
     fn time(&self) -> UnixMillis {
@@ -81,15 +82,15 @@ impl<R: Rows> Keeper for Reading<'_, R> {
     }
 
     fn work(&mut self) -> u64 {
-        self.machine.work.take()
+        self.machine.take_work()
     }
 
     fn effort(&mut self) -> u64 {
         self.machine.effort.take()
     }
 
-    fn ran_away(&self) {
-        self.machine.runaways.count();
+    fn ended(&self, effort: Cost, ran_away: bool) {
+        self.machine.script_ended(effort, ran_away);
     }
 
     fn time(&self) -> UnixMillis {
@@ -110,6 +111,13 @@ impl Machine {
         self.notes.called(call);
         if let Some(trace) = &mut *self.trace.borrow_mut() {
             trace.note(call);
+        }
+    }
+
+    fn script_ended(&self, effort: Cost, ran_away: bool) {
+        self.effort.spend(effort);
+        if ran_away {
+            self.runaways.count();
         }
     }
 

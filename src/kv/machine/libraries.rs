@@ -4,6 +4,7 @@
 use super::fault::{Answer, OpenError};
 use super::layout::Layout;
 use super::state::Machine;
+use crate::effort::Effort;
 use crate::kv::eval::{NO_WRITES, Prepared, grammar_of, grammar_of_stored};
 use crate::kv::functions::{FunctionCommand, LIBRARIES_BYTES_MAX, Libraries, Policy, no_library};
 use crate::kv::reply::{Reply, ReplyError};
@@ -90,11 +91,11 @@ impl Machine {
                 if !make_room(&mut next, &name, text, *policy) {
                     return Err(taken(format_args!("'{}'", name.escape_ascii())).into());
                 }
-                next.add(name.clone(), load(text, &script, self.budget.level())?.0)?;
+                next.add(name.clone(), load(text, &script, self.budget.level(), &self.effort)?.0)?;
                 reply = Reply::Bulk(name);
             }
             FunctionCommand::Restore(payload, policy) => {
-                restore(&mut next, payload, *policy, self.budget.level())?
+                restore(&mut next, payload, *policy, self.budget.level(), &self.effort)?
             }
             FunctionCommand::Delete(name) => {
                 drop(next.by_name.remove(name).ok_or_else(no_library)?)
@@ -150,6 +151,7 @@ fn restore(
     payload: &Bytes,
     policy: Policy,
     level: u32,
+    effort: &Effort,
 ) -> Result<(), ReplyError> {
     let texts = rdb::libraries(payload, LIBRARIES_BYTES_MAX)
         .map_err(|error| ReplyError::err(error.to_string()))?;
@@ -163,7 +165,7 @@ fn restore(
         if new.by_name.contains_key(&name) || !make_room(libraries, &name, &text, policy) {
             return Err(taken(name.escape_ascii()));
         }
-        let (library, steps) = load(&text, &script, level)?;
+        let (library, steps) = load(&text, &script, level, effort)?;
         all_steps += steps;
         if level >= ALL_STEPS_LEVEL && all_steps > RESTORE_STEPS_MAX {
             return Err(ReplyError::err(

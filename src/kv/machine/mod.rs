@@ -16,7 +16,7 @@
 //! | `bells`, `rehearsal` | keys at which clients wait for something to take, and whether it would find some |
 //! | `notes` | key events, changed keys and counts, for those who listen |
 //! | `scripts`, `keepers` | scripts that are known by their names, and how one runs and sees keys |
-//! | `runaways` | scripts that had to be ended, and those that are not begun behind them |
+//! | `runaways` | how long one entry may hold up its group |
 //! | `libraries` | libraries of functions |
 //! | `databases` | keys of databases 1 to 15, counted |
 //! | `slot` | one key: found, written, removed, counted, with its place in the index of deadlines |

@@ -1,10 +1,14 @@
-//! Scripts that had to be ended. Each holds up its group for seconds, and an entry has room for a
-//! thousand: so behind a few of them the entry's other scripts are not begun. The same holds for a
-//! unit of reads.
+//! How long one entry may hold up its group. It is applied again after each start, so one without an
+//! end would stop the group for good. The same limits hold for a unit of reads.
 //!
-//! Part of the replicated state machine. Must always hold: the count begins anew with each entry,
+//! A script that had to be ended has taken seconds, and an entry has room for a thousand: so behind
+//! a few of them its other scripts are not begun. And whatever its commands are, none is begun once
+//! they have taken too much [effort](crate::effort) together.
+//!
+//! Part of the replicated state machine. Must always hold: the counts begin anew with each entry,
 //! whatever was read before.
 
+use super::state::Machine;
 use crate::kv::command::Command;
 use crate::kv::reply::ReplyError;
 use std::cell::Cell;
@@ -13,25 +17,71 @@ use std::cell::Cell;
 const RUNAWAYS_MAX: u32 = 2;
 /// From this feature level on they are counted.
 const RUNAWAYS_LEVEL: u32 = 12;
+/// About half a minute: three times as long as a client waits. A command that is begun may take as much by itself,
+/// so that it never fails halfway because of others.
+const EFFORT_MAX: u64 = 3_000_000_000;
+/// From this feature level on.
+const EFFORT_LEVEL: u32 = 15;
+/// What a step of [`Machine::work`] takes, such as a twentieth of a row that KEYS looks at.
+const UNITS_PER_STEP: u64 = 6;
 
-/// How many there were in the present entry, or unit of reads.
+/// Of the present entry, or unit of reads.
 #[derive(Debug, Default)]
-pub(super) struct Runaways(Cell<u32>);
+pub(super) struct Runaways {
+    /// Scripts that were ended.
+    ended: Cell<u32>,
+    /// Effort of the commands that are over.
+    spent: Cell<u64>,
+}
 
 impl Runaways {
     pub(super) fn begin(&self) {
-        self.0.set(0);
+        self.ended.set(0);
+        self.spent.set(0);
     }
 
     pub(super) fn count(&self) {
-        self.0.update(|count| count + 1);
+        self.ended.update(|count| count + 1);
+    }
+
+    fn spend(&self, units: u64) {
+        self.spent.update(|spent| spent.saturating_add(units));
     }
 
     /// Refuses a script, or a whole transaction that has one, before it has done anything.
     pub(super) fn admit(&self, command: &Command, level: u32) -> Result<(), ReplyError> {
-        if self.0.get() >= RUNAWAYS_MAX && level >= RUNAWAYS_LEVEL && command.has_script() {
+        if self.ended.get() >= RUNAWAYS_MAX && level >= RUNAWAYS_LEVEL && command.has_script() {
             return Err(ReplyError::not_done("scripts just before this one had to be ended"));
         }
         Ok(())
+    }
+}
+
+impl Machine {
+    /// A command begins, unless those before it have taken too long.
+    pub(super) fn begin_command(&self) -> Result<(), ReplyError> {
+        let most = (self.budget.level() >= EFFORT_LEVEL).then_some(EFFORT_MAX);
+        if most.is_some_and(|most| self.runaways.spent.get() > most) {
+            let text = "the commands sent together take too long, send fewer at a time";
+            return Err(ReplyError::not_done(text));
+        }
+        // What was read ahead differs between replicas.
+        self.effort.take();
+        self.work.take();
+        self.effort.limit(most);
+        Ok(())
+    }
+
+    pub(super) fn end_command(&self) {
+        self.take_work();
+        self.runaways.spend(self.effort.take());
+        self.effort.limit(None);
+    }
+
+    /// The steps of work since this was asked last. They count for the entry, too.
+    pub(super) fn take_work(&self) -> u64 {
+        let steps = self.work.take();
+        self.runaways.spend(steps.saturating_mul(UNITS_PER_STEP));
+        steps
     }
 }

@@ -134,7 +134,7 @@ pub struct Machine {
     pub(super) ahead: i64,
     /// What the state is wanted for as the present entry leaves it.
     pub(super) moment: Option<Moment>,
-    /// Steps that the present command has cost besides its words and its reply, for scripts.
+    /// Steps that the present command has cost besides its words and its reply.
     pub(super) work: Cell<u64>,
     /// What they have taken in time.
     pub(super) effort: Effort,
@@ -354,11 +354,10 @@ impl Machine {
         if let Err(redirect) = self.queue.admit(command) {
             return Ok(Reply::Redirect(redirect));
         }
-        let admitted = self.budget.admit(command).map_err(Fault::from);
         // What only a leader knows is none of a script's business.
         let ahead = self.ahead;
         self.ahead = if command.has_script() { 0 } else { ahead };
-        let answer = admitted.and_then(|()| self.run(rows, command));
+        let answer = self.run_admitted(rows, command);
         self.ahead = ahead;
         let was_begun = answer.is_ok();
         let reply = match answer {
@@ -418,7 +417,7 @@ impl Machine {
     #[must_use]
     pub fn read(&self, rows: &impl Rows, command: &Command, now: UnixMillis) -> Reply {
         self.runaways.begin();
-        reply_of(self.answer(rows, command, now.max(self.meta.time)))
+        reply_of(self.answer_in_time(rows, command, now))
     }
 
     /// Answers the commands of one unit, none of which is a write; see [`Machine::read`]. If the replies
@@ -446,7 +445,7 @@ impl Machine {
             let answer = budget
                 .admit(command)
                 .map_err(Fault::from)
-                .and_then(|()| self.answer(rows, command, now.max(self.meta.time)));
+                .and_then(|()| self.answer_in_time(rows, command, now));
             reply_of(budget.answered(answer))
         };
         let mut left = commands.into_iter();

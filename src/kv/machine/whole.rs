@@ -10,6 +10,7 @@ use crate::chance::mixed;
 use crate::database::{self, DATABASES};
 use crate::effort::Cost;
 use crate::ids::Bucket;
+use crate::kv::answer::check_time;
 use crate::kv::command::ScanPage;
 use crate::kv::glob;
 use crate::kv::hash::HASH_BITS;
@@ -175,6 +176,7 @@ impl Machine {
                 }
                 ControlFlow::Continue(())
             })?;
+            check_time(&self.effort)?;
             if let Some(next) = next {
                 return Ok(scan_reply(cursor(bucket, next), keys));
             }

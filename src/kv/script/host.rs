@@ -53,6 +53,8 @@ pub(super) struct Redis<'a> {
     published: usize,
     /// A row could not be read: whatever the script says, the replica has failed.
     pub(super) damage: Option<DamagedRow>,
+    /// Units that it has taken, once it is over.
+    pub(super) effort: u64,
 }
 
 impl<'a> Redis<'a> {
@@ -76,6 +78,7 @@ impl<'a> Redis<'a> {
             news: Vec::new(),
             published: 0,
             damage: None,
+            effort: 0,
         }
     }
 
@@ -308,6 +311,10 @@ impl Host for Redis<'_> {
 
     fn grammar(&self) -> Grammar {
         grammar_of(self.keeper.level())
+    }
+
+    fn ended(&mut self, effort: u64) {
+        self.effort = effort;
     }
 
     fn runs_library(&self) -> bool {

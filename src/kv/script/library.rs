@@ -3,6 +3,7 @@
 use super::offers::{BARE_REDIS, REDIS_OF_FUNCTIONS};
 use super::registry::{Registry, check_name};
 use super::{FUNCTION_SOURCE, LIMITS, at_level, told};
+use crate::effort::{Cost, Effort};
 use crate::kv::eval::{SCRIPT_BYTES_MAX, grammar_of};
 use crate::kv::functions::Library;
 use crate::kv::reply::ReplyError;
@@ -74,6 +75,7 @@ pub(in crate::kv) fn load(
     text: &Bytes,
     script: &Script,
     level: u32,
+    effort: &Effort,
 ) -> Result<(Library, u64), ReplyError> {
     let mut loading = Loading { grammar: grammar_of(level), ..Loading::default() };
     let limits = at_level(LOAD_LIMITS, level);
@@ -82,6 +84,8 @@ pub(in crate::kv) fn load(
         Trouble::Excess(excess) => Some(format!("ERR FUNCTION LOAD timeout: {excess}")),
         trouble => Some(told(trouble, limits).0),
     });
+    effort.spend(Cost::Units(loading.effort));
+    effort.spend(Cost::Elements(text.len()));
     if let Some(trouble) = trouble {
         return Err(not_registered(&trouble));
     }
@@ -110,6 +114,8 @@ struct Loading {
     /// For a [`check`].
     is_bare: bool,
     grammar: Grammar,
+    /// Units that it has taken, once it is over.
+    effort: u64,
 }
 
 impl Host for Loading {
@@ -120,6 +126,10 @@ impl Host for Loading {
 
     fn grammar(&self) -> Grammar {
         self.grammar
+    }
+
+    fn ended(&mut self, effort: u64) {
+        self.effort = effort;
     }
 
     fn is_bare(&self) -> bool {
@@ -146,8 +156,13 @@ mod tests {
         let text = Bytes::from("#!lua name=l\nredis.register_function('f', math.floor)");
         assert!(check(&text).is_err());
         assert!(
-            load(&text, &compile(&text, Grammar::Exact).unwrap().1, crate::shard::LEVEL_NEWEST)
-                .is_ok()
+            load(
+                &text,
+                &compile(&text, Grammar::Exact).unwrap().1,
+                crate::shard::LEVEL_NEWEST,
+                &Effort::default()
+            )
+            .is_ok()
         );
     }
 }

@@ -13,6 +13,7 @@ use super::command::Command;
 use super::eval::{Eval, Prepared};
 use super::reply::{Reply, ReplyError};
 use crate::database;
+use crate::effort::Cost;
 use crate::lua::{Limits, Run, Trouble, Value};
 use crate::time::UnixMillis;
 use host::Redis;
@@ -53,8 +54,8 @@ pub(in crate::kv) trait Keeper {
     fn work(&mut self) -> u64;
     /// The same in units of [`crate::effort`].
     fn effort(&mut self) -> u64;
-    /// Hears that the script went beyond its limits, and was ended.
-    fn ran_away(&self);
+    /// Hears what all of the script has taken, and whether it was ended for going beyond its limits.
+    fn ended(&self, effort: Cost, ran_away: bool);
     /// The time, which stands still meanwhile.
     fn time(&self) -> UnixMillis;
     /// Bytes that the script's reply may have.
@@ -98,13 +99,11 @@ pub(in crate::kv) fn run(
             Err(ended(&function.unwrap_or_else(|| eval.name.to_string()), &run, trouble))
         }
     });
-    let Redis { damage, news, .. } = redis;
+    let Redis { damage, news, effort, .. } = redis;
     if let Some(row) = damage {
         return Err(Fault::Damaged(row));
     }
-    if ran_away {
-        keeper.ran_away();
-    }
+    keeper.ended(Cost::Units(effort), ran_away);
     let reply = answer.unwrap_or_else(Reply::from);
     Ok(if news.is_empty() { reply } else { Reply::Published(news, Box::new(reply)) })
 }

@@ -130,6 +130,7 @@ impl Writer<'_> {
         let twice = active(Control::CountDrifts) && delta > 0 && *count == 2;
         *count = count.saturating_add_signed(delta + i64::from(twice));
         work.plant(root)?;
+        nodes.changed(std::mem::take(&mut work.trunk.untold));
         *before = work.before.take();
         Ok(work.met)
     }

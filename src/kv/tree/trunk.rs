@@ -16,6 +16,9 @@ pub(in crate::kv) trait Nodes {
     /// A node as it was stored; `None` if there is none.
     fn node(&self, tree: u64, number: u64) -> Option<Bytes>;
 
+    /// So many more bytes of nodes are in memory until they are written.
+    fn changed(&self, _bytes: usize) {}
+
     /// Where the work on them counts.
     fn effort(&self) -> &Effort;
 
@@ -36,6 +39,8 @@ pub(in crate::kv) struct Trunk {
     changed: Changed,
     /// So many of them are new.
     added: usize,
+    /// Bytes of those that have come to differ since [`Nodes::changed`] was told last.
+    pub(super) untold: usize,
 }
 
 impl Trunk {
@@ -71,7 +76,10 @@ impl Trunk {
     pub(super) fn put(&mut self, number: u64, page: Page) {
         self.bytes += page.len() as u64;
         if let Page::Changed(bytes) = page {
-            self.changed.insert(number, Some(bytes));
+            let length = bytes.len();
+            if self.changed.insert(number, Some(bytes)).is_none() {
+                self.untold += length;
+            }
         }
     }
 

@@ -1,7 +1,7 @@
 //! What several sets have together, found one by one: a node of each is in memory, however large they are.
 
 use super::walk::{MERGING_LEVEL, WALKED_MAX, WALKED_TIMES, Walk, check_walk, is_walked};
-use crate::kv::answer::Fault;
+use crate::kv::answer::{Fault, check_time};
 use crate::kv::keys::{Keys, Kind};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -122,6 +122,7 @@ impl<'a> Combined<'a> {
             }
             for name in &self.asked {
                 let (entry, ground) = keys.open(name)?;
+                check_time(ground.effort())?;
                 let has = match entry.find(Kind::Set)? {
                     Some(set) => set.reader(ground).rank(&member)?.1,
                     None => false,

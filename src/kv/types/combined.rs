@@ -8,7 +8,7 @@ use super::scores::{SCORE_BYTES, Scored, Scores, order, scored, shown};
 use super::walk::{
     MERGING_LEVEL, THRIFTY_LEVEL, WALKED_MAX, WALKED_TIMES, Walk, check_walk, is_walked, kept_max,
 };
-use crate::kv::answer::{Answer, Fault};
+use crate::kv::answer::{Answer, Fault, check_time};
 use crate::kv::flow::{Head, Shape};
 use crate::kv::keys::{Collection, Entry, Gathered, Heap, Keys, Kind, Value};
 use crate::kv::number;
@@ -125,6 +125,7 @@ fn members_of(entry: &Entry) -> Result<Option<&Collection>, Fault> {
 /// The score that a member has in a key's set.
 fn score_in(keys: &mut dyn Keys, key: &Bytes, member: &Bytes) -> Result<Option<f64>, Fault> {
     let (entry, ground) = keys.open(key)?;
+    check_time(ground.effort())?;
     let is_set = members_of(entry)?.is_some_and(|held| held.kind() == Kind::Set);
     if !is_set {
         return Scores::find(entry, ground)?.map_or(Ok(None), |scores| scores.get(member));

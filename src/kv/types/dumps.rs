@@ -21,6 +21,10 @@ use flag::{DENYOOM, READONLY, WRITE};
 const PART_BYTES: usize = 64 * 1024;
 /// From this feature level on all nodes know these commands.
 const LEVEL: u32 = 6;
+/// From this one on RESTORE counts each element, however short: a packed megabyte holds forty million empty ones.
+const COUNTED_LEVEL: u32 = 15;
+/// Besides its bytes. Then 17 million fit, which take about a minute.
+const ELEMENT_BYTES: usize = 4;
 
 #[rustfmt::skip]
 pub(in crate::kv) const COMMANDS: &[Spec] = &[
@@ -237,8 +241,10 @@ fn read(kind: u8, mut source: Bytes, ground: &dyn Ground) -> Result<Value, Fault
     }
     let (mut entry, mut text, mut stream) = (Entry::default(), None, Restored::default());
     let (mut bytes, most) = (0_usize, kept_max(ground));
+    let each = if ground.level() >= COUNTED_LEVEL { ELEMENT_BYTES } else { 0 };
     rdb::read_value(kind, &mut source, &mut |part| {
-        bytes = bytes.saturating_add(part.bytes());
+        let elements = if let Part::Entry(_, pairs) = &part { pairs.len().max(1) } else { 1 };
+        bytes = bytes.saturating_add(part.bytes() + elements * each);
         if bytes > most {
             return Err(ReplyError::err("the value is too large to be restored at once").into());
         }

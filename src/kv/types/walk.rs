@@ -1,6 +1,6 @@
 //! One of several collections that are gone through together: some of it is in memory at a time, however large it is.
 
-use crate::kv::answer::Fault;
+use crate::kv::answer::{Fault, check_time};
 use crate::kv::keys::{Ground, Keys, Value};
 use crate::kv::reply::ReplyError;
 use crate::kv::tree::{Cursor, Element};
@@ -51,6 +51,7 @@ impl<'a> Walk<'a> {
                 return Ok(Some(show(&element)));
             }
             let (entry, ground) = keys.open(self.name)?;
+            check_time(ground.effort())?;
             let Some(Value::Collection(held)) = entry.value() else { return Ok(None) };
             let index = held.index_reader(ground).filter(|_| self.is_of_index);
             if !self.cursor.turn(index.unwrap_or_else(|| held.reader(ground)))? {

@@ -4,7 +4,9 @@ use super::{
     GENERATION, GROUP, MemoryRows, Replica, START, b, del, error, genesis, get, parsed, set,
 };
 use crate::kv::machine::budget::{REPLY_BYTES_MAX, ROW_BYTES_MAX};
-use crate::kv::{Command, EntryBuilder, Genesis, Machine, Reply};
+use crate::kv::machine::desk::NODE_BYTES_MAX;
+use crate::kv::{Command, EntryBuilder, Genesis, Machine, Reply, Words};
+use crate::rdb;
 use crate::time::UnixMillis;
 use bytes::Bytes;
 
@@ -85,4 +87,38 @@ fn the_replies_of_one_unit_of_reads_carry_only_so_much() {
     assert!(error(&read(&[many])[0]).starts_with("ERR reply too large"));
     let few = Command::MGet { keys: vec![Bytes::from_static(b"large"); 2] };
     assert!(matches!(&read(&[few])[0], Reply::Array(values) if values.len() == 2));
+}
+
+#[test]
+fn short_commands_do_not_fill_the_memory_with_nodes() {
+    const PART: usize = 16 * 1024;
+    let (mut replica, mut commands) = (replica(), Vec::new());
+    for key in (0..=NODE_BYTES_MAX / LARGE).map(|key| key.to_string()) {
+        replica.run_at(15, &parsed(&["SETRANGE", &key, &(LARGE - 1).to_string(), "x"]));
+        let bits = (0..LARGE).step_by(PART).map(|byte| (byte * 8).to_string());
+        commands.extend(bits.map(|bit| parsed(&["SETBIT", &key, &bit, "1"])));
+    }
+    let mut done = |commands| {
+        let reply = replica.run_at(15, &Command::Together { watched: Vec::new(), commands });
+        let Reply::Array(replies) = reply else { panic!("{reply:?}") };
+        replies.iter().filter(|reply| matches!(reply, Reply::Integer(_))).count()
+    };
+    assert!((16_000..=NODE_BYTES_MAX / PART).contains(&done(commands)));
+    // A node counts once, however often it is changed.
+    let again = ["0", "1"].iter().cycle().map(|value| parsed(&["SETBIT", "0", "0", value]));
+    assert_eq!(done(again.take(20_000).collect()), 20_000);
+}
+
+#[test]
+fn each_element_counts_when_a_key_is_restored() {
+    let restore = |elements: u32| {
+        // A plain list with its length in 32 bits; each element has 60 bytes behind its length.
+        let all = [60; 61].repeat(elements as usize);
+        let list = [&[1, 0x80][..], &elements.to_be_bytes(), &all].concat();
+        let dump = rdb::sealed(list, rdb::version_of(rdb::Kind::List));
+        Command::Words(Words::new(vec![b("RESTORE"), b("list"), b("0"), dump.into()]).unwrap())
+    };
+    let mut replica = Replica::new();
+    assert!(error(&replica.run_at(15, &restore(1_080_000))).contains("too large"));
+    assert_eq!(replica.run_at(15, &restore(1_000)), Reply::Ok);
 }

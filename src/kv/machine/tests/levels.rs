@@ -147,9 +147,11 @@ fn what_a_command_goes_through_counts_though_its_reply_is_short() {
         replica.run_at(11, &words(&format!("{add} {numbers}")));
     }
     let mut effort = |line: &str| {
-        replica.machine.effort.take();
-        replica.run_at(11, &parsed(&Vec::from_iter(line.split(' '))));
-        replica.machine.effort.take()
+        let Replica { machine, rows, .. } = &mut replica;
+        machine.effort.take();
+        machine.run(rows, &parsed(&Vec::from_iter(line.split(' ')))).unwrap();
+        machine.clear_desk(rows);
+        machine.effort.take()
     };
     let of_one = effort("ZADD other 1 one");
     for line in [

@@ -1,7 +1,8 @@
-//! Many scripts without an end, sent together, hold up their group no longer than a few.
+//! Whatever is sent together holds up its group for a limited time.
 
-use super::{Replica, bulk, error, get, parsed, set};
-use crate::kv::{Command, EntryBuilder, Reply};
+use super::{Replica, b, bulk, error, get, parsed, set};
+use crate::kv::{Command, EntryBuilder, Reply, ScanPage};
+use crate::limits::BUCKETS;
 use crate::time::UnixMillis;
 
 /// Its steps are soon gone.
@@ -75,4 +76,75 @@ fn reads_are_counted_apart_from_entries_and_from_each_other() {
     assert_eq!(replica.read(&fine), Reply::Integer(1));
     read(&replica);
     assert_eq!(replica.run(parsed(&["EVAL", "return 1", "0"])), Reply::Integer(1));
+}
+
+/// With a set "large" in which each look-up is estimated at 33,000 units, though here it takes no time.
+fn with_large_set() -> Replica {
+    let mut replica = Replica::new();
+    let [one, other] = ["a", "b"].map(|letter| letter.repeat(1 << 20));
+    assert_eq!(replica.run_at(15, &parsed(&["SADD", "large", &one, &other])), Reply::Integer(2));
+    replica
+}
+
+#[test]
+fn no_command_is_begun_when_its_entry_has_taken_too_long() {
+    let long = together(vec![parsed(&["SISMEMBER", "large", "x"]); 100_000]);
+    let (mut replica, write) = (with_large_set(), set("key", "value"));
+    let replies = entry(&mut replica, 15, &[&long, &write]);
+    assert_eq!(outcomes(&replies), "done TRYAGAIN");
+    assert_eq!(replica.read(&get("key")), Reply::Nil);
+    for reply in [&replies[0], &replica.read(&long)] {
+        let Reply::Array(replies) = reply else { panic!("{reply:?}") };
+        assert_eq!(replies[90_000], Reply::Integer(0));
+        assert!(error(&replies[99_999]).contains("take too long"));
+    }
+    assert_eq!(outcomes(&entry(&mut replica, 15, &[&write])), "done");
+    assert_eq!(outcomes(&entry(&mut replica, 14, &[&long, &write])), "done done");
+}
+
+#[test]
+fn scripts_that_stay_within_their_limits_count_together() {
+    let text = "for i = 1, 8000 do redis.call('sismember', 'large', 'x') end";
+    let script = parsed(&["EVAL", text, "0"]);
+    let replies = entry(&mut with_large_set(), 15, &[&script; 13]);
+    assert_eq!(outcomes(&replies), "done ".repeat(12) + "TRYAGAIN");
+}
+
+#[test]
+fn one_command_that_takes_too_long_changes_nothing() {
+    let mut replica = with_large_set();
+    let members = Vec::from_iter((0..100).map(|member| member.to_string()));
+    let mut add = vec!["SADD", "small"];
+    add.extend(members.iter().map(String::as_str));
+    replica.run_at(15, &parsed(&add));
+    let mut words = vec!["ZDIFFSTORE", "to", "1001", "small"];
+    words.extend(["large"; 1_000]);
+    let (store, count) = (parsed(&words), parsed(&["ZCARD", "to"]));
+    assert!(error(&replica.run_at(15, &store)).starts_with("ERR the command takes too long"));
+    assert_eq!(replica.read(&count), Reply::Integer(0));
+    assert_eq!(replica.run_at(14, &store), Reply::Integer(100));
+}
+
+#[test]
+fn a_pattern_that_is_given_up_is_no_mismatch() {
+    // A class is estimated at all that follows it.
+    let (name, pattern) = ("a".repeat(10_000), format!("*[a]b{}", "c".repeat(2 << 20)));
+    let mut replica = Replica::new();
+    replica.run_at(15, &parsed(&["SADD", &name, &name]));
+    let members = parsed(&["SSCAN", &name, "0", "MATCH", &pattern]);
+    let pattern = Some(b(&pattern));
+    let page = ScanPage { cursor: 0, until: BUCKETS, count: 10, pattern, kind: None };
+    for scan in [members, Command::Scan(page)] {
+        assert!(error(&replica.read(&scan)).starts_with("ERR the command takes too long"));
+        assert!(matches!(replica.run_at(14, &scan), Reply::Array(_)));
+    }
+}
+
+#[test]
+fn work_that_is_counted_in_steps_takes_time_too() {
+    // Each key is estimated as a merge, also if it is not there.
+    let count = parsed(&[&["PFCOUNT"][..], &["absent"; 1_000]].concat());
+    let replies = entry(&mut Replica::new(), 15, &[&count; 260]);
+    assert_eq!(replies[240], Reply::Integer(0));
+    assert!(error(&replies[259]).contains("take too long"));
 }
