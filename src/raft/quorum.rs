@@ -67,8 +67,6 @@ pub fn joint_vote(
 /// The largest number that a majority of `voters` has reached; `reached` gives 0 for a voter that has
 /// reached nothing. `u64::MAX` if there are no voters.
 pub fn majority_reached(voters: &[NodeId], reached: impl Fn(NodeId) -> u64) -> u64 {
-    // Groups are small: up to this many voters nothing is allocated.
-    const ON_STACK: usize = 16;
     match *voters {
         [] => return u64::MAX,
         // The middle one.
@@ -78,6 +76,8 @@ pub fn majority_reached(voters: &[NodeId], reached: impl Fn(NodeId) -> u64) -> u
         }
         _ => {}
     }
+    // Groups are small: up to this many voters nothing is allocated.
+    const ON_STACK: usize = 16;
     let mut stack = [0; ON_STACK];
     let mut heap = Vec::new();
     let numbers = if voters.len() <= ON_STACK {

@@ -16,9 +16,9 @@ use std::collections::BTreeMap;
 
 /// With more bytes it is cleared before the entry is over.
 const DESK_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// The same for nodes that have changed, of which a short command may bring 16 KiB. That is more than an entry may
-/// write, so nothing is written twice because of it.
-pub(super) const NODE_BYTES_MAX: usize = 256 * 1024 * 1024;
+/// The same for nodes that have changed, of which a short command may bring 16 KiB. This limit is more than an entry
+/// may write, so no node is written twice because of it.
+pub(super) const CHANGED_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// From these feature levels on.
 const DESK_LEVEL: u32 = 4;
 const NODES_LEVEL: u32 = 15;
@@ -44,7 +44,7 @@ pub(super) struct Desk {
 impl Desk {
     pub(super) fn is_full(&self, level: u32) -> bool {
         level >= DESK_LEVEL && self.bytes > DESK_BYTES_MAX
-            || level >= NODES_LEVEL && self.node_bytes > NODE_BYTES_MAX
+            || level >= NODES_LEVEL && self.node_bytes > CHANGED_BYTES_MAX
     }
 
     /// Notes the events of the last command, and which keys came and went with them.

@@ -4,7 +4,7 @@ use super::{
     GENERATION, GROUP, MemoryRows, Replica, START, b, del, error, genesis, get, parsed, set,
 };
 use crate::kv::machine::budget::{REPLY_BYTES_MAX, ROW_BYTES_MAX};
-use crate::kv::machine::desk::NODE_BYTES_MAX;
+use crate::kv::machine::desk::CHANGED_BYTES_MAX;
 use crate::kv::{Command, EntryBuilder, Genesis, Machine, Reply, Words};
 use crate::rdb;
 use crate::time::UnixMillis;
@@ -93,7 +93,7 @@ fn the_replies_of_one_unit_of_reads_carry_only_so_much() {
 fn short_commands_do_not_fill_the_memory_with_nodes() {
     const PART: usize = 16 * 1024;
     let (mut replica, mut commands) = (replica(), Vec::new());
-    for key in (0..=NODE_BYTES_MAX / LARGE).map(|key| key.to_string()) {
+    for key in (0..=CHANGED_BYTES_MAX / LARGE).map(|key| key.to_string()) {
         replica.run_at(15, &parsed(&["SETRANGE", &key, &(LARGE - 1).to_string(), "x"]));
         let bits = (0..LARGE).step_by(PART).map(|byte| (byte * 8).to_string());
         commands.extend(bits.map(|bit| parsed(&["SETBIT", &key, &bit, "1"])));
@@ -103,7 +103,7 @@ fn short_commands_do_not_fill_the_memory_with_nodes() {
         let Reply::Array(replies) = reply else { panic!("{reply:?}") };
         replies.iter().filter(|reply| matches!(reply, Reply::Integer(_))).count()
     };
-    assert!((16_000..=NODE_BYTES_MAX / PART).contains(&done(commands)));
+    assert!((16_000..=CHANGED_BYTES_MAX / PART).contains(&done(commands)));
     // A node counts once, however often it is changed.
     let again = ["0", "1"].iter().cycle().map(|value| parsed(&["SETBIT", "0", "0", value]));
     assert_eq!(done(again.take(20_000).collect()), 20_000);
@@ -121,4 +121,5 @@ fn each_element_counts_when_a_key_is_restored() {
     let mut replica = Replica::new();
     assert!(error(&replica.run_at(15, &restore(1_080_000))).contains("too large"));
     assert_eq!(replica.run_at(15, &restore(1_000)), Reply::Ok);
+    assert_eq!(Replica::new().run_at(14, &restore(1_080_000)), Reply::Ok, "their bytes alone fit");
 }

@@ -3,6 +3,7 @@
 use super::{Replica, b, bulk, error, get, parsed, set, words};
 use crate::database::stored;
 use crate::kv::functions::{FunctionCommand, Policy};
+use crate::kv::machine::budget::Budget;
 use crate::kv::{ClusterWide, Command, Reply, ScriptCommand, Words};
 use crate::rdb;
 use bytes::Bytes;
@@ -148,6 +149,7 @@ fn what_a_command_goes_through_counts_though_its_reply_is_short() {
     }
     let mut effort = |line: &str| {
         let Replica { machine, rows, .. } = &mut replica;
+        machine.budget = Budget::of_level(11);
         machine.effort.take();
         machine.run(rows, &parsed(&Vec::from_iter(line.split(' ')))).unwrap();
         machine.clear_desk(rows);
