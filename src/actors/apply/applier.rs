@@ -2,25 +2,28 @@
 
 mod lives;
 mod notices;
+mod opening;
+mod reads;
 mod storing;
 mod waits;
 
-use super::command::{ApplyCommand, ApplySink, Birth, Failure, OnView, Opened, Reply, Source};
+use super::command::{ApplyCommand, ApplySink, Birth, Failure, OnView, Reply, Source};
 use super::live::{GroupLife, Live};
-use super::machine::{Control, FIRST, Machine, control, newest_rows, set_control};
+use super::machine::{Control, Machine, set_control};
 use super::waiting::Waiting;
-use crate::actors::group::event::{Applied, ApplyItem, ConfirmedRead, ReplyTo, Route};
+use crate::actors::group::event::{Applied, ApplyItem, ReplyTo, Route};
 use crate::actors::snapshots::View;
 use crate::actors::supervision::guarded;
 use crate::controls;
 use crate::ids::{Generation, GroupId, Index, Term};
-use crate::kv::{FORESEEN_COMMANDS, Moment};
-use crate::net::message::{Answer, Outcome, Refusal, Work};
+use crate::kv::Moment;
+use crate::net::message::{Answer, Outcome, Refusal};
 use crate::raft::{Entry, EntryKind, Membership, MembershipChange, SnapshotMeta};
 use crate::rows::{RowGeneration, generation_prefix};
 use crate::store::state::{Batch, Command, Overlay};
 use crate::time::{MonoMillis, UnixMillis};
 use bytes::Bytes;
+use reads::not_read;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -245,93 +248,6 @@ impl<S: ApplySink> Applier<S> {
         }
     }
 
-    fn open(
-        &mut self,
-        group: GroupId,
-        generation: Generation,
-        birth: Birth,
-        founders: Membership,
-    ) -> Result<Opened, String> {
-        self.send_away(group, Refusal::NotLeader(None));
-        if self.groups.get(&group).is_none_or(|hosted| hosted.machine.is_none()) {
-            let known = self.trusted(|overlay| control(group, overlay))?;
-            let newborn = known.is_none();
-            let control = known.unwrap_or(Control {
-                generation: FIRST.0,
-                installed: None,
-                membership: founders,
-            });
-            let rows = RowGeneration(control.generation);
-            let machine = self.open_machine(group, rows, &birth)?;
-            if newborn {
-                set_control(group, &control, &mut self.overlay);
-            }
-            self.overlay.set_applied(group, machine.index());
-            if let Some(table) = machine.table() {
-                self.sink.table(table);
-            }
-            let hosted = Hosted {
-                generation,
-                birth,
-                rows,
-                installed: control.installed,
-                membership: control.membership,
-                machine: Some(machine),
-                dirty: true,
-                news: true,
-                holdings: None,
-                waiting: Waiting::default(),
-                led: None,
-            };
-            self.groups.insert(group, hosted);
-            self.touch(group);
-        }
-        let used = self.groups[&group].rows.max(self.live.last_abandoned(group));
-        let newest_rows = self.trusted(|overlay| Ok(newest_rows(group, used, overlay)))?;
-        let hosted = self.groups.get_mut(&group).expect("just inserted");
-        hosted.generation = generation;
-        let machine = hosted.machine.as_ref().expect("just opened");
-        Ok(Opened {
-            applied: machine.applied(generation),
-            row_generation: hosted.rows,
-            newest_rows,
-            installed: hosted.installed.clone(),
-            membership: hosted.membership.clone(),
-        })
-    }
-
-    /// What was read from the overlay, if nothing went wrong: of a row that cannot be read the overlay
-    /// says only later that it was not missing.
-    fn trusted<T>(
-        &mut self,
-        read: impl FnOnce(&Overlay) -> Result<T, String>,
-    ) -> Result<T, String> {
-        let read = guarded(|| read(&self.overlay));
-        if let Some(error) = self.overlay.take_error() {
-            return Err(error.to_string());
-        }
-        read.map_err(|panicked| panicked.0)?
-    }
-
-    /// Opens a machine on rows that none works on. After an error nothing has changed: a machine that
-    /// takes rows for missing begins by writing them.
-    fn open_machine(
-        &mut self,
-        group: GroupId,
-        rows: RowGeneration,
-        birth: &Birth,
-    ) -> Result<Machine, String> {
-        let opened = guarded(|| Machine::open(group, rows, birth, &mut self.overlay));
-        let trouble = match (self.overlay.take_error(), opened) {
-            (Some(error), _) => error.to_string(),
-            (None, Ok(Ok(machine))) => return Ok(machine),
-            (None, Ok(Err(trouble))) => trouble,
-            (None, Err(panicked)) => panicked.0,
-        };
-        self.overlay.take_back(&generation_prefix(group, rows));
-        Err(trouble)
-    }
-
     fn work(
         &mut self,
         group: GroupId,
@@ -514,82 +430,6 @@ impl<S: ApplySink> Applier<S> {
         }
     }
 
-    fn read(
-        &mut self,
-        group: GroupId,
-        reads: Vec<ConfirmedRead>,
-        now: UnixMillis,
-        until: Option<MonoMillis>,
-    ) {
-        let first = self.answers.len();
-        let hosted = &self.groups[&group];
-        let (generation, mut machine) = (hosted.generation, hosted.machine.as_ref());
-        let mut failed = None;
-        let (mut waits, mut pieces) = (Vec::new(), Vec::new());
-        let (mut reads, mut answered) = (reads.into_iter(), 0);
-        while let Some(read) = reads.next() {
-            let Some(whole) = machine else {
-                self.answers.push(not_read(&read));
-                continue;
-            };
-            match read.work {
-                Work::Await(_) | Work::Forget(_) => {
-                    waits.push(read);
-                    continue;
-                }
-                Work::Piece(wanted) => {
-                    pieces.push((read.to, read.unit, wanted));
-                    continue;
-                }
-                _ => {}
-            }
-            let replies = guarded(|| {
-                if answered % FORESEEN_COMMANDS == 0 {
-                    let next = [&read].into_iter().chain(reads.as_slice()).take(FORESEEN_COMMANDS);
-                    whole.foresee(&self.overlay, next.map(|read| &read.work));
-                }
-                whole.read(&self.overlay, &read.work, now)
-            });
-            answered += 1;
-            let trouble = match (self.overlay.take_error(), replies) {
-                (Some(error), _) => error.to_string(),
-                (None, Err(panicked)) => panicked.0,
-                (None, Ok(replies)) => {
-                    self.commands += replies.len() as u64;
-                    let outcome = Outcome::Done(replies);
-                    self.answers.push((read.to, Answer { unit: read.unit, outcome }));
-                    continue;
-                }
-            };
-            // What rests on a row that cannot be read is no answer; another replica may have it.
-            self.answers.push(not_read(&read));
-            failed = Some(trouble);
-            machine = None;
-        }
-        waits.into_iter().for_each(|read| self.wait(group, read));
-        let has_ended = until.is_some_and(|until| self.sink.clock() >= until);
-        let source = self.groups[&group].source(group, now);
-        for (to, unit, wanted) in pieces {
-            if has_ended {
-                let outcome = Outcome::NotDone(Refusal::NotLeader(None));
-                self.answers.push((to, Answer { unit, outcome }));
-            } else {
-                let begins = self.sink.piece((to, unit), source, wanted);
-                self.after_freeze.extend(begins.map(AfterFreeze::Read));
-            }
-        }
-        if has_ended {
-            // By now another may lead, and know better.
-            self.sink.leases_ended(self.answers.len() - first);
-            for (_, answer) in &mut self.answers[first..] {
-                answer.outcome = Outcome::NotDone(Refusal::NotLeader(None));
-            }
-        }
-        if let Some(trouble) = failed {
-            self.fail(group, generation, Failure::Other(format!("a read: {trouble}")));
-        }
-    }
-
     /// Before the answers: who hears what an entry did may look at what it left.
     fn report_holdings(&mut self) {
         let mut changed = Vec::new();
@@ -631,8 +471,4 @@ impl<S: ApplySink> Applier<S> {
             (self.entries, self.commands) = (0, 0);
         }
     }
-}
-
-fn not_read(read: &ConfirmedRead) -> (ReplyTo, Answer) {
-    (read.to, Answer { unit: read.unit, outcome: Outcome::NotDone(Refusal::NoReplica) })
 }
