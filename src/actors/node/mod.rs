@@ -21,6 +21,7 @@ mod scheduling;
 mod settings;
 mod start;
 mod stop;
+mod storage;
 mod systemd;
 mod web;
 

@@ -14,9 +14,10 @@ use super::readiness;
 use super::scheduling;
 use super::settings::{LogFilter, NodeSettings};
 use super::stop;
+use super::storage::Storage;
 use super::systemd::Systemd;
 use super::web::Web;
-use crate::actors::apply::{Applier, ApplyCommand, ApplyInboxes, ApplyThread, Live};
+use crate::actors::apply::{Applier, ApplyCommand, ApplyInboxes, ApplyThread};
 use crate::actors::gc::{GcSeed, GcWorker};
 use crate::actors::liveness::{Warden, WardenSeed};
 use crate::actors::metrics;
@@ -28,9 +29,9 @@ use crate::actors::router::Router;
 use crate::actors::shared::Shared;
 use crate::actors::supervision::guarded;
 use crate::actors::threads::{LogHandle, NodeLogEvents, NodeSink, NodeStateEvents};
-use crate::age::{Ages, Reach};
+use crate::age::Ages;
 use crate::budgets::{Budgets, MEMORY_MIN};
-use crate::ids::{BootId, GroupId};
+use crate::ids::BootId;
 use crate::limits;
 use crate::net::http::Readiness;
 use crate::net::message::Answer;
@@ -38,15 +39,12 @@ use crate::net::quic::{Endpoint, Node, NodeSecret, Options};
 use crate::net::tls::{Identity, Role};
 use crate::rows::RowGeneration;
 use crate::shard::NodeInfo;
-use crate::store::disk::RealDisk;
 use crate::store::home::Home;
-use crate::store::state::{
-    FjallOptions, FjallStore, Overlay, OverlayRoom, StateStore, StateThread,
-};
-use crate::store::wal::{Damage, Log, LogIdentity, LogOptions, LogThread};
+use crate::store::state::{Overlay, OverlayRoom, StateThread};
+use crate::store::wal::LogThread;
 use actix_rt::{Arbiter, System};
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
@@ -84,7 +82,7 @@ pub fn run(settings: NodeSettings, log_filter: Box<dyn LogFilter>) -> Result<(),
     let home = Home::open(&settings.data_dir, settings.node).map_err(trouble)?;
     let identity =
         Identity::load(&settings.certs_dir, Role::Node(settings.node)).map_err(trouble)?;
-    let storage = Storage::open(&home, &settings, descriptors, &budgets)?;
+    let storage = Storage::open(&home, &settings, descriptors, &budgets).map_err(StartError)?;
     let serving =
         serve(settings, home, identity, storage, (page, log_filter), descriptors, budgets);
     // As a task: what `block_on` is given is polled whenever any task is (tokio's `LocalSet::run_until`).
@@ -108,101 +106,6 @@ fn budgets(given: Option<u64>) -> Budgets {
         tracing::info!("up to {} MiB of memory", memory / MIB);
     }
     Budgets::of(memory)
-}
-
-/// What was found on the disk.
-struct Storage {
-    log: Log<RealDisk>,
-    /// Where the log ended.
-    found: Reach,
-    /// Groups that live in the log, and those that died there.
-    living: BTreeSet<GroupId>,
-    dead: BTreeSet<GroupId>,
-    /// Something is lost, and nobody knows whose.
-    unsure: bool,
-    state: Arc<dyn StateStore>,
-    live: Arc<Live>,
-    /// Whether the state may pack large rows.
-    packs: Arc<AtomicBool>,
-}
-
-impl Storage {
-    fn open(
-        home: &Home,
-        settings: &NodeSettings,
-        descriptors: Descriptors,
-        budgets: &Budgets,
-    ) -> Result<Self, StartError> {
-        let identity = LogIdentity {
-            cluster: home.cluster().unwrap_or_default(),
-            node: settings.node,
-            incarnation: home.identity().incarnation,
-        };
-        let (mut log, recovered) =
-            Log::open(RealDisk, &home.log_dir(), identity, LogOptions::default())
-                .map_err(trouble)?;
-        if recovered.created && home.cluster().is_some() {
-            return Err(StartError(format!(
-                "the log in {} is gone, but this node belongs to a cluster: it has forgotten what it \
-                 promised. Bring the log back, or start this node with an empty data directory: then the \
-                 cluster takes it back and gives it all data again",
-                home.log_dir().display()
-            )));
-        }
-        if let Some(groups) = home.suspects() {
-            log.suspect_only(groups);
-        }
-        if recovered.torn_tail_bytes > 0 {
-            tracing::warn!(bytes = recovered.torn_tail_bytes, "cut a torn tail off the log");
-        }
-        let damaged = recovered.damage;
-        if damaged != Damage::None {
-            for place in &recovered.damaged_places {
-                tracing::error!(
-                    segment = place.segment,
-                    offset = place.offset,
-                    "the log is damaged: {}",
-                    place.what
-                );
-            }
-            let whose = match &damaged {
-                Damage::Groups(groups) => {
-                    groups.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
-                }
-                _ => "all groups".to_owned(),
-            };
-            tracing::error!(
-                "the replicas of {whose} here may have forgotten what they promised and stay silent, until \
-                 their groups have let them in anew. Look after this disk"
-            );
-        }
-        let live = Arc::new(Live::default());
-        let packs = Arc::new(AtomicBool::new(false));
-        let judge = live.clone();
-        let options = FjallOptions {
-            forgotten: Arc::new(move |key| judge.forgotten(key)),
-            open_tables_max: descriptors.tables,
-            cache_bytes: budgets.block_cache,
-            memtable_bytes: budgets.memtable,
-            table_bytes: budgets.table,
-            packs: packs.clone(),
-            level0_runs_max: budgets.level0_runs,
-            ..FjallOptions::default()
-        };
-        let state = FjallStore::open(&home.state_dir(), &options).map_err(trouble)?;
-        if let Some(cut) = state.journal_cut() {
-            tracing::warn!("the state store's journal was cut, the log replays the rest: {cut:?}");
-        }
-        let found = recovered.found;
-        let (mut living, dead) =
-            (recovered.groups.into_keys().collect::<BTreeSet<_>>(), recovered.dead);
-        if let Damage::Groups(groups) = &damaged {
-            // Also those of which nothing is left: they have to ask to be let go.
-            living.extend(groups);
-        }
-        let unsure = damaged == Damage::All;
-        Ok(Self { log, found, living, dead, unsure, state: Arc::new(state), live, packs })
-    }
 }
 
 #[expect(clippy::too_many_lines, reason = "one step after the other, each once")]
