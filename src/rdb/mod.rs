@@ -8,6 +8,7 @@ mod file;
 mod lzf;
 mod output;
 mod packed;
+mod pairs;
 mod payload;
 mod reader;
 mod source;
@@ -18,6 +19,7 @@ mod writer;
 
 pub use file::{DumpFile, Record, checksum};
 pub use output::DumpOutput;
+pub use pairs::Pairs;
 pub use payload::{Seal, as_file, libraries, opened, sealed};
 pub use reader::{has_expiring_fields, read_value};
 pub use source::Source;
@@ -82,7 +84,7 @@ pub enum Part {
     /// A member of a sorted set.
     Scored(Bytes, f64),
     /// An entry of a stream: its id, and fields and values in turns.
-    Entry(u128, Vec<Bytes>),
+    Entry(u128, Pairs),
     /// What a stream remembers, after its entries.
     History(History),
     /// A consumer group of the stream: its name.
@@ -104,7 +106,7 @@ impl Part {
             Self::Field(field, value) | Self::ExpiringField(field, value, _) => {
                 field.len() + value.len()
             }
-            Self::Entry(_, pairs) => pairs.iter().map(Bytes::len).sum(),
+            Self::Entry(_, pairs) => pairs.bytes(),
             Self::Group(name, _) | Self::Consumer(name, _) => name.len(),
             Self::History(_) | Self::Pending(..) => 0,
         }

@@ -18,6 +18,7 @@ pub(super) enum Form {
 }
 
 /// Its elements, one after the other.
+#[derive(Clone, Debug)]
 pub(super) struct Packed {
     form: Form,
     rest: Bytes,

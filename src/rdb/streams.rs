@@ -7,6 +7,7 @@
 //! ```
 
 use super::packed::{Form, Packed, put_element};
+use super::pairs::{Pairs, Run};
 use super::source::{array, number, text};
 use super::{Consumer, Delivery, Group, History, Part, RdbError, Source};
 use bytes::Bytes;
@@ -73,8 +74,8 @@ fn read_node<E: From<RdbError>>(
     take: &mut dyn FnMut(Part) -> Result<(), E>,
 ) -> Result<(), E> {
     let (here, deleted) = (node.expect_number()?, node.expect_number()?);
-    let fields =
-        (0..node.expect_number()?).map(|_| node.expect()).collect::<Result<Vec<_>, _>>()?;
+    let count = node.expect_number()?;
+    let fields = Run::take(&mut node, count)?;
     node.expect()?;
     for _ in 0..here.saturating_add(deleted) {
         let flags = node.expect_number()?;
@@ -83,16 +84,12 @@ fn read_node<E: From<RdbError>>(
             ((first >> 64) as u64).wrapping_add(millis.cast_unsigned()),
             (first as u64).wrapping_add(place.cast_unsigned()),
         );
-        let mut pairs = Vec::new();
-        if flags & SAME_FIELDS > 0 {
-            for field in &fields {
-                pairs.extend([field.clone(), node.expect()?]);
-            }
+        let pairs = if flags & SAME_FIELDS > 0 {
+            Pairs::with(&fields, &mut node)?
         } else {
-            for _ in 0..node.expect_number()? {
-                pairs.extend([node.expect()?, node.expect()?]);
-            }
-        }
+            let count = node.expect_number()?;
+            Pairs::of(Run::take(&mut node, count.saturating_mul(2))?)
+        };
         node.expect()?;
         if flags & DELETED == 0 {
             take(Part::Entry(entry, pairs))?;

@@ -1,5 +1,7 @@
 //! Each way in which Redis has written values, and what is damaged.
 
+use super::packed::{Form, Packed};
+use super::pairs::Run;
 use super::*;
 use crate::chance::Chance;
 
@@ -22,6 +24,13 @@ fn with_length(value: &[u8]) -> Vec<u8> {
     let mut writer = Writer::default();
     writer.text(value);
     writer.bytes
+}
+
+fn list_pack(elements: &[impl AsRef<[u8]>]) -> Vec<u8> {
+    let mut packed = Vec::new();
+    elements.iter().for_each(|element| packed::put_element(&mut packed, element.as_ref()));
+    let (bytes, count) = (packed.len() as u32 + 7, elements.len() as u16);
+    [&bytes.to_le_bytes()[..], &count.to_le_bytes(), &packed, &[0xff]].concat()
 }
 
 #[test]
@@ -78,13 +87,7 @@ fn elements_of_list_packs_come_back() {
     );
     elements
         .extend([63, 64, 125, 126, 127, 4095, 4096, 5_000].map(|length| long[..length].to_owned()));
-    let mut packed = Vec::new();
-    elements.iter().for_each(|element| packed::put_element(&mut packed, element.as_bytes()));
-    let mut whole = (packed.len() as u32 + 7).to_le_bytes().to_vec();
-    whole.extend_from_slice(&(elements.len() as u16).to_le_bytes());
-    whole.extend_from_slice(&packed);
-    whole.push(0xff);
-    let found = parts(20, &with_length(&whole)).unwrap();
+    let found = parts(20, &with_length(&list_pack(&elements))).unwrap();
     let wanted: Vec<_> = elements.into_iter().map(|element| Part::Member(element.into())).collect();
     assert_eq!(found, wanted);
 }
@@ -95,7 +98,7 @@ fn stream() -> (Vec<u8>, Vec<Part>) {
     let entries: Vec<_> = (1..=500_u64)
         .map(|n| {
             let field = if n % 7 == 0 { "other" } else { "field" };
-            let pairs = vec![text(field), n.to_string().into()];
+            let pairs = vec![text(field), n.to_string().into(), text("7"), text("")];
             // Numbers of one millisecond begin anew in the next one.
             (u128::from(n / 5) << 64 | u128::from(u64::MAX - n % 5), pairs)
         })
@@ -106,7 +109,8 @@ fn stream() -> (Vec<u8>, Vec<Part>) {
     writer.number(sizes.nodes());
     for (id, pairs) in entries {
         writer.entry(id, &pairs);
-        parts.push(Part::Entry(id, pairs));
+        let mut node = Packed::new(Form::ListPack, list_pack(&pairs).into()).unwrap();
+        parts.push(Part::Entry(id, Pairs::of(Run::take(&mut node, 4).unwrap())));
     }
     let history = History { last: 900 << 64, deleted: 3, added: Some(777) };
     writer.history(500, 1, &history);

@@ -9,6 +9,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use eraft::rdb::{Kind, Writer, byte_of, sealed, version_of};
+
 use crate::cluster::Cluster;
 use crate::gate;
 use crate::nodes::NODES;
@@ -192,6 +194,45 @@ fn small_nodes_tell_long_lists_to_several_clients() {
         }
     });
     small.check(&format!("{elements} elements to {clients} clients"));
+}
+
+/// A dump of 600 KB: a stream whose one entry has 26 million fields and values, each "1".
+fn dump_of_many_fields() -> Vec<u8> {
+    // LZF: the last byte again, 264 times. In a list pack the number 1 is two such bytes.
+    const AGAIN: [u8; 3] = [0xe0, 0xff, 0];
+    const TIMES: u32 = 200_000;
+    let (bytes, fields) = (33 + 264 * TIMES, 1 + 66 * TIMES);
+    // One entry, none deleted, no fields of the node, its end; no flags, the node's id.
+    let numbers = [1, 0, 0, 0, 0, 0, 0].map(|number| [number, 1]).concat();
+    let head = [
+        &bytes.to_le_bytes()[..],
+        &[0xff; 2],
+        &numbers,
+        &[0xf3],
+        &fields.to_le_bytes(),
+        &[5, 1, 1, 1, 1],
+    ]
+    .concat();
+    let packed = [&[29][..], &head, &AGAIN.repeat(TIMES as usize), &[2, 0, 1, 0xff]].concat();
+    let mut writer = Writer::default();
+    writer.bytes.push(byte_of(Kind::Stream));
+    writer.number(1);
+    writer.text(&1_u128.to_be_bytes());
+    writer.bytes.push(0xc3);
+    writer.number(packed.len() as u64);
+    writer.number(bytes.into());
+    writer.bytes.extend(packed);
+    sealed(writer.bytes, version_of(Kind::Stream))
+}
+
+#[test]
+fn small_nodes_bear_a_dump_that_unpacks_to_millions_of_fields() {
+    let Some(small) = Small::start("dump") else { return };
+    let mut client = small.cluster.client(1);
+    let reply = client.try_command(&[b"RESTORE", b"stream", b"0", &dump_of_many_fields()]);
+    let reply = reply.expect("a reply").to_string();
+    assert!(reply.contains("too large to be restored"), "{reply}");
+    small.check("a dump of many fields");
 }
 
 #[test]

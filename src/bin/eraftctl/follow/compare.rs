@@ -168,9 +168,9 @@ fn digest(payload: &Bytes) -> Option<u64> {
                 xxh3_64_with_seed(&value, xxh3_64(&field)).rotate_left(1)
             }
             Part::Scored(member, score) => xxh3_64_with_seed(&member, score.to_bits() | 1),
-            Part::Entry(id, pairs) => pairs
-                .iter()
-                .fold(id as u64 ^ (id >> 64) as u64, |sum, text| xxh3_64_with_seed(text, sum)),
+            Part::Entry(id, pairs) => {
+                pairs.fold(id as u64 ^ (id >> 64) as u64, |sum, text| xxh3_64_with_seed(&text, sum))
+            }
             Part::History(history) => history.last as u64,
             // What consumers did last is told in times of their own.
             Part::Group(name, _) => xxh3_64_with_seed(&name, 2 << 32),

@@ -105,7 +105,7 @@ impl Restored {
         const MISPLACED: RdbError = RdbError::Damaged("parts of a stream are in a wrong order");
         let mut stream = Stream { held, ground };
         match part {
-            Part::Entry(id, pairs) => stream.add(id, &pairs)?,
+            Part::Entry(id, pairs) => stream.add(id, pairs)?,
             Part::History(rdb::History { last, deleted, added }) => {
                 self.is_old = added.is_none();
                 let added = added.unwrap_or(stream.held.len());

@@ -75,9 +75,14 @@ impl<'a> Stream<'a> {
     }
 
     /// Adds an entry of fields and values.
-    pub(super) fn add(&mut self, id: Id, fields: &[Bytes]) -> Result<(), Fault> {
-        let mut value = Vec::with_capacity(fields.iter().map(|field| field.len() + 2).sum());
-        fields.iter().for_each(|field| put_text(field, &mut value));
+    pub(super) fn add(
+        &mut self,
+        id: Id,
+        fields: impl Iterator<Item: AsRef<[u8]>> + Clone,
+    ) -> Result<(), Fault> {
+        let mut value =
+            Vec::with_capacity(fields.clone().map(|field| field.as_ref().len() + 2).sum());
+        fields.for_each(|field| put_text(field.as_ref(), &mut value));
         self.held.writer(self.ground).set(&id.to_be_bytes(), &value)?;
         let mut history = self.held.history();
         (history.last, history.added) = (id, history.added + 1);

@@ -106,7 +106,7 @@ pub(super) fn xadd(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let last = found.map_or(0, |held| held.history().last);
     let id = wanted.after(last, ground.time().0)?;
     let mut stream = Stream::make(entry, ground)?;
-    stream.add(id, fields)?;
+    stream.add(id, fields.iter())?;
     ground.notify(Class::Stream, "xadd");
     if let Some(trim) = options.trim {
         ground.notify_of(stream.trim(trim)?, Class::Stream, "xtrim");
