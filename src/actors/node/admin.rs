@@ -14,11 +14,11 @@ use crate::actors::group::message::GroupMessage;
 use crate::actors::identity::Kinship;
 use crate::actors::levels;
 use crate::actors::process;
-use crate::actors::router::{Mode, Router, Target};
+use crate::actors::router::{Mode, Router, Settled, Target};
 use crate::actors::shared::Shared;
 use crate::codec;
 use crate::ids::{GroupId, Incarnation, NodeId, TableVersion};
-use crate::kv::Command;
+use crate::kv::{Command, Reply};
 use crate::net::message::{
     AdminRequest, AdminResponse, Ask, GroupStatus, NodeStatus, Outcome, TableAnswer, Work,
 };
@@ -342,7 +342,10 @@ async fn compare(router: &Router, group: GroupId, name: u64) -> AdminResponse {
     }
     let work = Work::Keys(vec![Ask { command, session: None }]);
     match &router.submit([(Target::Group(group), work)], Mode::Cluster).await[..] {
-        [settled] if matches!(settled.outcome, Outcome::Done(_)) => AdminResponse::Started,
+        [Settled { outcome: Outcome::Done(replies), .. }] => match replies.first() {
+            Some(Reply::Error(error)) => AdminResponse::Failed(format!("{group}: {}", error.text)),
+            _ => AdminResponse::Started,
+        },
         _ => AdminResponse::Failed(format!("{group} does not answer: see `eraftctl status`")),
     }
 }
