@@ -107,19 +107,19 @@ impl Layout {
     /// The key of the due row that belongs to this data row.
     pub(super) fn due(self, deadline: UnixMillis, data_row: &[u8]) -> Vec<u8> {
         let place = &data_row[BEFORE_BUCKET..];
-        let mut row = self.meta(DUE, &deadline.0.to_be_bytes());
+        let mut row = self.due_from(deadline.0);
         row.extend_from_slice(place);
         row
     }
 
-    /// All due rows.
-    pub(super) fn all_due(self) -> (Vec<u8>, Vec<u8>) {
-        self.meta_range(DUE)
+    /// Where the due rows begin.
+    pub(super) fn all_due(self) -> Vec<u8> {
+        self.meta(DUE, &[])
     }
 
-    /// The due rows from this deadline on.
-    pub(super) fn due_range(self, from: UnixMillis) -> (Vec<u8>, Vec<u8>) {
-        (self.meta(DUE, &from.0.to_be_bytes()), self.all_due().1)
+    /// Where the due rows of this deadline begin.
+    pub(super) fn due_from(self, millis: u64) -> Vec<u8> {
+        self.meta(DUE, &millis.to_be_bytes())
     }
 }
 
@@ -288,8 +288,7 @@ mod tests {
         let due = layout.due(UnixMillis(99), &data);
         assert_eq!(due_deadline(&due), Ok(UnixMillis(99)));
         assert_eq!(due_place(&due), Ok((bucket, epoch, hash, &b"key"[..])));
-        let (from, to) = layout.due_range(UnixMillis(99));
-        assert!(from < due && due < to && due < layout.due_range(UnixMillis(100)).0);
+        assert!(layout.due_from(99) < due && due < layout.due_from(100));
         let part = layout.part(bucket, epoch, 5, u64::MAX);
         assert_eq!(part_place(&part), Ok((5, u64::MAX)));
         assert!(part < layout.parts_end(bucket, epoch) && part_place(&data).is_err());

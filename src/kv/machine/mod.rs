@@ -43,6 +43,7 @@ mod desk;
 mod digest;
 mod dispatch;
 mod draft;
+mod due;
 mod expiry;
 mod fault;
 mod foresight;

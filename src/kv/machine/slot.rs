@@ -309,9 +309,9 @@ impl Machine {
 
     /// Lets the sweep look at a data row then, which may have passed already.
     pub(super) fn put_due(&mut self, rows: &mut impl Rows, due: UnixMillis, data_row: &[u8]) {
-        rows.put(self.layout.due(due, data_row), Bytes::new());
-        self.next_due = earlier(self.next_due, Some(due));
-        self.swept = self.swept.min(due);
+        let row = self.layout.due(due, data_row);
+        self.due.put(due, &row);
+        rows.put(row, Bytes::new());
     }
 
     /// A data row is written or removed: what it counted before and what it counts now, in bytes. Every

@@ -6,9 +6,10 @@ use super::buckets::Buckets;
 use super::budget::Budget;
 use super::databases::Databases;
 use super::desk::Desk;
+use super::due::Due;
 use super::fault::{Answer, ApplyError, Fault, OpenError};
 use super::foresight::FORESEEN_COMMANDS;
-use super::layout::{Layout, due_deadline};
+use super::layout::Layout;
 use super::ledger::MoveLedger;
 use super::libraries::Functions;
 use super::meta::Meta;
@@ -123,10 +124,7 @@ pub struct Machine {
     pub(super) trace: RefCell<Option<Trace>>,
     /// Collections that the present entry has changed.
     pub(super) desk: Desk,
-    /// The deadline of the first due row, or earlier; `None` only if there is no due row.
-    pub(super) next_due: Option<UnixMillis>,
-    /// No due row has a deadline before this one.
-    pub(super) swept: UnixMillis,
+    pub(super) due: Due,
     /// What the present entry has cost.
     pub(super) budget: Budget,
     /// How far replicated time is ahead of the nodes' clocks, milliseconds. No part of the state:
@@ -189,7 +187,7 @@ impl Machine {
             scripts: Scripts::open(layout, rows)?,
             functions: Functions::open(layout, rows)?,
             databases: Databases::open(layout, rows)?,
-            next_due: first_due(layout, rows)?,
+            due: Due::open(layout, rows)?,
             ..machine
         }))
     }
@@ -226,8 +224,7 @@ impl Machine {
             notes: Notes::default(),
             trace: RefCell::default(),
             desk: Desk::default(),
-            next_due: None,
-            swept: UnixMillis(0),
+            due: Due::default(),
             budget: Budget::default(),
             ahead: 0,
             moment: None,
@@ -254,7 +251,7 @@ impl Machine {
     /// by an entry.
     #[must_use]
     pub fn next_due(&self) -> Option<UnixMillis> {
-        self.next_due
+        self.due.next
     }
 
     /// Applies the next entry: one reply per command and per step of a move, none for a tick. An empty payload only moves the
@@ -558,14 +555,4 @@ fn open_sessions(layout: Layout, rows: &impl Rows) -> Result<Sessions, OpenError
         trouble.is_none()
     });
     trouble.map_or(Ok(sessions), Err)
-}
-
-fn first_due(layout: Layout, rows: &impl Rows) -> Result<Option<UnixMillis>, OpenError> {
-    let mut first = None;
-    let (from, to) = layout.all_due();
-    rows.range(&from, &to, &mut |row, _| {
-        first = Some(due_deadline(row));
-        false
-    });
-    Ok(first.transpose()?)
 }

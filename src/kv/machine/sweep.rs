@@ -1,7 +1,7 @@
 //! The removal of what is due: a little with every entry, in the order of deadlines.
 //!
 //! Must always hold: which rows go depends only on the rows and on replicated time, not on when a
-//! replica was opened. What `next_due` and `swept` remember only saves looking.
+//! replica was opened.
 
 use super::buckets::Ownership;
 use super::fault::DamagedRow;
@@ -28,27 +28,13 @@ impl Machine {
             true => crate::controls::wall(),
             false => time,
         };
-        if self.next_due.is_none_or(|due| due > time) {
+        if self.due.next.is_none_or(|next| next > time) {
             return Ok(());
         }
-        let mut due = Vec::new();
-        let mut next = None;
-        let (from, to) = self.layout.due_range(self.swept);
-        rows.range(&from, &to, &mut |row, _| {
-            let deadline = due_deadline(row);
-            let later = deadline.is_ok_and(|deadline| deadline > time);
-            if later || due.len() == DUE_PER_ENTRY {
-                next = Some(deadline);
-                return false;
-            }
-            due.push(row.to_vec());
-            true
-        });
-        self.next_due = next.transpose()?;
-        if self.next_due.is_some_and(|next| next <= time) {
+        let due = self.due.take(self.layout, rows, time, DUE_PER_ENTRY)?;
+        if self.due.next.is_some_and(|next| next <= time) {
             self.notes.sweep_cut();
         }
-        self.swept = self.next_due.map_or(time, |next| next.min(time));
         let share = FIELDS_PER_ENTRY / due.len().max(1) as u64;
         due.iter().try_for_each(|row| self.sweep_row(rows, row, time, share))
     }

@@ -1,7 +1,10 @@
-//! Trees whose keys are gone are removed step by step, in a store in which what was removed stays in the way
-//! for a while, as in every one that keeps a log.
+//! Trees whose keys are gone, and keys whose time is over, are removed step by step, in a store in which what was
+//! removed stays in the way for a while, as in every one that keeps a log.
 
-use super::{GENERATION, GROUP, Replica, START, del, genesis, words};
+use super::{Dice, GENERATION, GROUP, Replica, START, del, genesis, set_for, words};
+use crate::ids::{Bucket, Epoch};
+use crate::kv::machine::due::Due;
+use crate::kv::machine::layout::{Layout, due_deadline};
 use crate::kv::machine::trees::PER_ENTRY;
 use crate::kv::{Command, EntryBuilder, Machine};
 use crate::limits::BUCKETS;
@@ -9,7 +12,7 @@ use crate::rows::Rows;
 use crate::time::UnixMillis;
 use bytes::Bytes;
 use std::cell::Cell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Rows that are passed over stay, and each costs.
 #[derive(Default)]
@@ -41,15 +44,19 @@ impl Rows for Heavy {
     }
 }
 
+/// Applies an entry so many milliseconds after the start.
+fn apply_at(machine: &mut Machine, rows: &mut Heavy, millis: u64, commands: &[Command]) {
+    let mut entry = EntryBuilder::new(UnixMillis(START + millis));
+    commands.iter().for_each(|command| entry.push(command, None));
+    machine.apply(rows, machine.applied().next(), &entry.finish()).expect("it is applied");
+}
+
 #[test]
 fn what_was_removed_is_not_passed_over_again() {
     let mut rows = Heavy::default();
     let mut machine = Machine::create(GROUP, GENERATION, &mut rows, &genesis(0..BUCKETS));
     let mut apply = |rows: &mut Heavy, command: Option<&Command>| {
-        let mut entry = EntryBuilder::new(UnixMillis(START));
-        command.into_iter().for_each(|command| entry.push(command, None));
-        let index = machine.applied().next();
-        machine.apply(rows, index, &entry.finish()).expect("it is applied");
+        apply_at(&mut machine, rows, 0, &Vec::from_iter(command.cloned()));
         machine.has_litter()
     };
     // Several trees, of which the first has many nodes.
@@ -91,5 +98,87 @@ fn who_replaces_a_collection_again_and_again_leaves_no_pile() {
         let replace = super::parsed(&Vec::from_iter(line.split(' ')));
         (0..10).for_each(|_| drop(replica.run_at(13, &replace)));
         assert!((2 * one - 9..3 * one).contains(&nodes(&replica)), "{line}: {}", nodes(&replica));
+    }
+}
+
+#[test]
+fn a_key_that_expires_does_not_pay_for_deadlines_that_were_prolonged() {
+    const PROLONGED: u64 = 5_000;
+    let mut rows = Heavy::default();
+    let mut machine = Machine::create(GROUP, GENERATION, &mut rows, &genesis(0..BUCKETS));
+    for millis in 0..PROLONGED {
+        apply_at(&mut machine, &mut rows, millis, &[set_for("session", "v", 3_600_000)]);
+    }
+    for round in 0..100 {
+        // Deadlines between the two, which do not come.
+        let lease = set_for("lease", "v", 1_000_000 + round as i64);
+        let commands = [set_for("lock", "v", 50), lease, del("lease")];
+        apply_at(&mut machine, &mut rows, PROLONGED + 100 * round, &commands);
+    }
+    apply_at(&mut machine, &mut rows, 100_000, &[]);
+    assert_eq!(machine.next_due(), Some(UnixMillis(START + PROLONGED - 1 + 3_600_000)));
+    let passed = rows.passed.get() as u64;
+    assert!(passed < 2 * PROLONGED, "{passed} rows were passed over");
+}
+
+#[test]
+fn keys_with_one_deadline_are_passed_over_once() {
+    const KEYS: usize = 5_000;
+    let mut rows = Heavy::default();
+    let mut machine = Machine::create(GROUP, GENERATION, &mut rows, &genesis(0..BUCKETS));
+    let sets = Vec::from_iter((0..KEYS).map(|key| set_for(&key.to_string(), "v", 1)));
+    apply_at(&mut machine, &mut rows, 0, &sets);
+    while machine.next_due().is_some() {
+        apply_at(&mut machine, &mut rows, 1, &[]);
+    }
+    assert_eq!(machine.stats().keys, 0);
+    assert!(rows.passed.get() < 2 * KEYS, "{} rows were passed over", rows.passed.get());
+}
+
+#[test]
+fn what_is_remembered_of_due_rows_hides_none() {
+    let layout = Layout { group: GROUP, generation: GENERATION };
+    for seed in 0..200 {
+        let (mut dice, mut rows, mut time) = (Dice::new(seed), Heavy::default(), START);
+        let (mut due, mut living) = (Due::default(), BTreeSet::<Vec<u8>>::new());
+        for _ in 0..500 {
+            let reach = 1 << dice.below(24);
+            match dice.below(4) {
+                0 | 1 => {
+                    let deadline = UnixMillis(time - 2 + dice.below(reach));
+                    let data = layout.data(Bucket(0), Epoch(0), dice.below(4), b"key");
+                    let row = layout.due(deadline, &data);
+                    due.put(deadline, &row);
+                    rows.put(row.clone(), Bytes::new());
+                    living.insert(row);
+                }
+                2 => {
+                    let at = dice.below(living.len() as u64 + 1) as usize;
+                    if let Some(row) = living.iter().nth(at).cloned() {
+                        living.remove(&row);
+                        rows.delete(row);
+                    }
+                }
+                _ => {
+                    time += dice.below(reach);
+                    let is_due = |row: &&Vec<u8>| due_deadline(row).unwrap().0 <= time;
+                    let wanted = Vec::from_iter(living.iter().filter(is_due).take(2).cloned());
+                    assert_eq!(
+                        due.take(layout, &rows, UnixMillis(time), 2).unwrap(),
+                        wanted,
+                        "{seed}"
+                    );
+                    for row in wanted {
+                        living.remove(&row);
+                        rows.delete(row);
+                    }
+                    assert_eq!(
+                        due.next,
+                        living.first().map(|row| due_deadline(row).unwrap()),
+                        "{seed}"
+                    );
+                }
+            }
+        }
     }
 }

@@ -1,0 +1,94 @@
+//! Finds the due rows whose time has come, and the next deadline.
+//!
+//! Must always hold: what is remembered here only saves looking. A due row that was deleted is in the way for as
+//! long as the store keeps it, and every key that gets a later deadline leaves one.
+
+use super::fault::DamagedRow;
+use super::layout::{Layout, due_deadline};
+use crate::rows::Rows;
+use crate::time::UnixMillis;
+use std::ops::Range;
+
+/// So far ahead the next deadline is looked for at first, milliseconds, and then each time so many times as far.
+/// A store passes over all that was deleted up to its own first row, also if one that it lacks yet comes earlier.
+const AHEAD_MILLIS: u64 = 64;
+const AHEAD_TIMES: u64 = 16;
+/// Gaps that are remembered: the longest ones.
+const GAPS_MAX: usize = 8;
+
+/// See the module's first lines.
+#[derive(Debug, Default)]
+pub(super) struct Due {
+    /// The deadline of the first due row, or earlier; `None` only if there is no due row.
+    pub(super) next: Option<UnixMillis>,
+    /// No due row is before this one.
+    swept: Vec<u8>,
+    /// Deadlines that no due row has, in order.
+    gaps: Vec<Range<u64>>,
+}
+
+impl Due {
+    pub(super) fn open(layout: Layout, rows: &impl Rows) -> Result<Self, DamagedRow> {
+        let mut due = Self::default();
+        due.take(layout, rows, UnixMillis(0), 0)?;
+        Ok(due)
+    }
+
+    /// This due row is written.
+    pub(super) fn put(&mut self, deadline: UnixMillis, row: &[u8]) {
+        self.next = Some(self.next.map_or(deadline, |next| next.min(deadline)));
+        if row < self.swept.as_slice() {
+            self.swept = row.to_vec();
+        }
+        if let Some(at) = self.gaps.iter().position(|gap| gap.contains(&deadline.0)) {
+            let end = std::mem::replace(&mut self.gaps[at].end, deadline.0);
+            self.remember(at + 1, deadline.0 + 1..end);
+        }
+    }
+
+    /// The first due rows up to this time, so many at most. Who asks removes them.
+    pub(super) fn take(
+        &mut self,
+        layout: Layout,
+        rows: &impl Rows,
+        time: UnixMillis,
+        most: usize,
+    ) -> Result<Vec<Vec<u8>>, DamagedRow> {
+        let later = time.0.saturating_add(1);
+        let (mut due, mut next) = (Vec::new(), None);
+        let mut from = layout.all_due().max(std::mem::take(&mut self.swept));
+        let (mut at, mut ahead) = (later, AHEAD_MILLIS);
+        while next.is_none() && at < u64::MAX {
+            let far = at.saturating_add(ahead);
+            let gap = self.gaps.iter().find(|gap| gap.end > at).filter(|gap| gap.start <= far);
+            let to = layout.due_from(gap.map_or(far, |gap| gap.start.max(at)));
+            rows.range(&from, &to, &mut |row, _| {
+                if due.len() < most && due_deadline(row).is_ok_and(|deadline| deadline <= time) {
+                    due.push(row.to_vec());
+                } else {
+                    next = Some(row.to_vec());
+                }
+                next.is_none()
+            });
+            (at, ahead) =
+                gap.map_or((far, ahead.saturating_mul(AHEAD_TIMES)), |gap| (gap.end, ahead));
+            from = layout.due_from(at);
+        }
+        self.next = next.as_deref().map(due_deadline).transpose()?;
+        self.swept = next.unwrap_or(from).min(layout.due_from(later));
+        let end = self.next.map_or(u64::MAX, |next| next.0);
+        if end > later {
+            self.gaps.retain(|gap| gap.start >= end);
+            self.remember(0, later..end);
+        }
+        Ok(due)
+    }
+
+    fn remember(&mut self, at: usize, gap: Range<u64>) {
+        self.gaps.insert(at, gap);
+        if self.gaps.len() > GAPS_MAX {
+            let length = |at: &usize| self.gaps[*at].end - self.gaps[*at].start;
+            self.gaps.remove((0..self.gaps.len()).min_by_key(length).unwrap_or(0));
+        }
+    }
+}
