@@ -91,15 +91,15 @@ impl Ear {
         self.stirred.notify_one();
     }
 
-    /// The next message; `None` if there is none.
-    ///
-    /// # Errors
-    /// When the client is too far behind, and has to go.
-    pub(crate) fn next(&self) -> Result<Option<Heard>, ()> {
+    /// How many messages there are; `None` if the client is too far behind, and has to go.
+    pub(crate) fn waiting(&self) -> Option<usize> {
+        let inbox = self.inbox();
+        (!inbox.is_full).then_some(inbox.heard.len())
+    }
+
+    /// The next message, if there is one.
+    pub(crate) fn next(&self) -> Option<Heard> {
         let mut inbox = self.inbox();
-        if inbox.is_full {
-            return Err(());
-        }
         let next = inbox.heard.pop_front();
         if let Some(heard) = &next {
             inbox.bytes -= heard.bytes();
@@ -107,7 +107,7 @@ impl Ear {
         if inbox.bytes <= BEHIND_BYTES {
             inbox.behind = None;
         }
-        Ok(next)
+        next
     }
 
     /// Resolves when there may be a message.
@@ -256,9 +256,9 @@ mod tests {
         hub.listen(&other, Topic::Sharded, &Bytes::from_static(b"news"));
         assert_eq!(publish(&hub, "news", Bytes::from_static(b"hi")), Tally::Numbers(vec![2]));
         for kind in [Topic::Channel, Topic::Pattern] {
-            assert!(matches!(one.next(), Ok(Some(Heard::News { topic, .. })) if topic == kind));
+            assert!(matches!(one.next(), Some(Heard::News { topic, .. }) if topic == kind));
         }
-        assert!(one.next().unwrap().is_none() && other.next().unwrap().is_none());
+        assert!(one.next().is_none() && other.next().is_none());
         hub.leave(&one, Topic::Channel, &Bytes::from_static(b"news"));
         let names = |is_sharded| hub.answer(&Question::Channels { pattern: None, is_sharded });
         assert_eq!(names(false), Tally::Names(Vec::new()));
@@ -274,9 +274,8 @@ mod tests {
         for _ in 0..31 {
             publish(&hub, "c", megabyte.clone());
         }
-        assert!(ear.next().is_ok());
-        publish(&hub, "c", megabyte.clone());
+        assert_eq!(ear.waiting(), Some(31));
         publish(&hub, "c", megabyte);
-        assert!(ear.next().is_err());
+        assert_eq!(ear.waiting(), None);
     }
 }

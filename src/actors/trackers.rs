@@ -282,7 +282,7 @@ mod tests {
             Tracker { ear: ear.clone(), redirect: None, prefixes: Vec::new(), limits, own },
         );
         trackers.reads(1, KEYS.iter());
-        (trackers, move || std::iter::from_fn(|| ear.next().unwrap()).count())
+        (trackers, move || std::iter::from_fn(|| ear.next()).count())
     }
 
     #[test]

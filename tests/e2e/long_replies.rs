@@ -64,9 +64,14 @@ fn what_is_too_large_for_one_answer_comes_as_from_redis() {
 
 #[test]
 fn reads_behind_a_long_one_see_no_less_than_it() {
-    let cluster = Cluster::start_plain(gate::half());
+    let cluster = Cluster::start();
     let (mut writer, mut reader) = (cluster.client(1), cluster.client(2));
     (0..2).for_each(|number| drop(writer.command(&["RPUSH", "list", &element(number)])));
+    let other = (0..).map(|number| format!("other{number}"));
+    let mut other = other
+        .take(100)
+        .filter(|key| writer.line(&format!("SUNION {key} list")).to_string().contains("CROSSSLOT"));
+    let write = format!("SET {} x", other.next().expect("a key of another group"));
     let stop = Stop::new();
     thread::scope(|scope| {
         let _stops = stop.at_end();
@@ -75,12 +80,38 @@ fn reads_behind_a_long_one_see_no_less_than_it() {
                 writer.line("RPUSH list x");
             }
         });
-        for _ in 0..20 {
-            let replies = pipeline(&mut reader, &["LRANGE list 0 -1", "LLEN list"]);
-            let seen = replies[0].items().len() as i64;
-            assert!(matches!(replies[1], Reply::Integer(later) if later >= seen), "{seen} before");
+        for behind in [
+            &["LLEN list"][..],
+            &["LLEN list", "SELECT 1", "SELECT 0"],
+            &["LLEN list", "SET a b WRONG"],
+            &["LLEN list", &write],
+            &["MULTI", "LLEN list", "EXEC"],
+        ] {
+            for _ in 0..10 {
+                let replies = pipeline(&mut reader, &[&["LRANGE list 0 -1"], behind].concat());
+                let length =
+                    if behind[0] == "MULTI" { &replies[3].items()[0] } else { &replies[1] };
+                let (seen, later) = (replies[0].items().len() as i64, length.integer());
+                assert!(later >= seen, "{behind:?}: {later} behind {seen}");
+            }
         }
+        // What is asked anew is asked of its own database.
+        let replies = pipeline(&mut reader, &["LRANGE list 0 -1", "EXISTS list", "SELECT 1"]);
+        assert_eq!(replies[1], Reply::Integer(1));
     });
+}
+
+#[test]
+fn a_long_pipeline_may_be_written_before_any_reply_is_read() {
+    // 40 MB each way: sockets hold a few.
+    const ROUNDS: i64 = 4_000;
+    let cluster = Cluster::start_plain(gate::half());
+    let (mut client, value) = (cluster.client(2), "v".repeat(10_000));
+    let set = format!("SET key {value}");
+    let replies = pipeline(&mut client, &[&set, "GET key", "INCR rounds"].repeat(ROUNDS as usize));
+    for (round, replies) in (1..).zip(replies.chunks(3)) {
+        assert!(replies[1].text() == value && replies[2] == Reply::Integer(round), "round {round}");
+    }
 }
 
 #[test]

@@ -83,6 +83,26 @@ fn a_burst_of_messages_is_heard_whole_at_another_node() {
 }
 
 #[test]
+fn a_listener_that_stays_behind_is_heard() {
+    /// Of 100 KB each: more than sockets hold, less than a listener may be behind.
+    const BEHIND: usize = 200;
+    let cluster = Cluster::start_plain(gate::half());
+    let (mut listener, mut publisher) = (cluster.client(1), cluster.client(1));
+    listener.line("SUBSCRIBE c");
+    let payload = "x".repeat(100_000);
+    let mut publish = || publisher.command(&["PUBLISH", "c", &payload]);
+    (0..BEHIND).for_each(|_| assert_eq!(publish(), Reply::Integer(1)));
+    let has_left = (0..4 * BEHIND).any(|round| {
+        if round == BEHIND {
+            listener.send(b"UNSUBSCRIBE\r\n").expect("it listens");
+        }
+        listener.read().expect("a message");
+        publish() == Reply::Integer(0)
+    });
+    assert!(has_left, "it still listens");
+}
+
+#[test]
 fn messages_keep_their_place_among_replies() {
     let cluster = Cluster::shared();
     let mut client = cluster.client(2);

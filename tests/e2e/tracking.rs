@@ -114,3 +114,18 @@ fn client_caching_is_for_the_next_command_alone() {
         assert!(next(&mut client).contains("invalidate"), "{lines}");
     }
 }
+
+#[test]
+fn a_transaction_may_say_how_its_connection_is_to_go_on() {
+    let cluster = Cluster::shared();
+    let mut client = cluster.client(2);
+    for line in ["MULTI", "READONLY", "HELLO 3", "CLIENT TRACKING ON OPTIN"] {
+        assert!(!client.line(line).is_error(), "{line}");
+    }
+    says(&mut client, "EXEC", "proto");
+    for line in ["MULTI", "CLIENT CACHING YES", "GET tracking:within", "EXEC"] {
+        client.line(line);
+    }
+    says(&mut cluster.client(1), "SET tracking:within v", "+OK");
+    assert!(next(&mut client).contains("invalidate"));
+}

@@ -1,5 +1,6 @@
 //! Commands that wait for something to take, through any node.
 
+use std::io::ErrorKind;
 use std::sync::mpsc;
 use std::thread;
 use std::time::{Duration, Instant};
@@ -123,6 +124,64 @@ fn waiting_ends_in_time_or_when_somebody_says_so() {
         client.line(line);
     }
     assert_eq!(client.line("EXEC"), Reply::Array(vec![Reply::Nil]));
+}
+
+#[test]
+fn what_is_sent_during_a_wait_is_carried_out_behind_it() {
+    let cluster = Cluster::start_plain(gate::half());
+    let mut client = cluster.client(2);
+    for (line, wanted) in [("BLPOP jobs 0", "job"), ("BLPOP nothing 1", "nil")] {
+        begin(&mut client, line);
+        wait_until_blocked(&cluster, 1);
+        begin(&mut client, "ECHO behind");
+        says(&mut cluster.client(1), "RPUSH jobs job", ":1");
+        for wanted in [wanted, "behind"] {
+            let reply = next(&mut client);
+            assert!(reply.contains(wanted), "{line}: {reply}");
+        }
+    }
+}
+
+#[test]
+fn who_waits_behind_a_large_write_keeps_no_room() {
+    // Together more than all the room for large requests.
+    const WORKERS: usize = 40;
+    let cluster = Cluster::start_plain(gate::half());
+    let set = request(&[b"SET", b"result", &vec![b'x'; 500_000], b"EX", b"3600"]);
+    let mut workers = Vec::from_iter((0..WORKERS).map(|_| cluster.client(1)));
+    for worker in &mut workers {
+        worker.send(&[&set[..], b"BLPOP jobs 0\r\n"].concat()).expect("it is taken");
+        assert_eq!(next(worker), "+OK");
+    }
+    wait_until_blocked(&cluster, WORKERS);
+    let list = cluster.client(1).line("CLIENT LIST").text();
+    assert_eq!(list.matches("cmd=blpop").count(), WORKERS, "{list}");
+}
+
+#[test]
+fn a_client_that_is_killed_pops_no_more() {
+    let cluster = Cluster::start_plain(gate::half());
+    let (mut killed, mut other) = (cluster.client(2), cluster.client(2));
+    says(&mut other, "RPUSH jobs one two", ":2");
+    let id = killed.line("CLIENT ID").integer();
+    let lines =
+        format!("BLPOP jobs 0\r\nCLIENT KILL ID {id} SKIPME no\r\nBLPOP jobs 0\r\nDEL jobs\r\n");
+    killed.send(lines.as_bytes()).expect("it listens");
+    assert!(next(&mut killed).contains("one") && next(&mut killed) == ":1");
+    assert!(killed.closed());
+    says(&mut other, "LLEN jobs", ":1");
+}
+
+#[test]
+fn a_node_that_stops_answers_nil_only_to_who_expects_it() {
+    let cluster = Cluster::start_plain(gate::half());
+    let (mut patient, mut impatient) = (cluster.client(2), cluster.client(2));
+    begin(&mut patient, "BLPOP jobs 0");
+    begin(&mut impatient, "BLPOP jobs 600");
+    wait_until_blocked(&cluster, 2);
+    begin(&mut cluster.client(2), "SHUTDOWN");
+    assert_eq!(impatient.read().expect("it is answered"), Reply::Nil);
+    assert_eq!(patient.read().map_err(|error| error.kind()), Err(ErrorKind::UnexpectedEof));
 }
 
 #[test]

@@ -168,6 +168,13 @@ fn writes_wait_for_the_end_of_a_pause_and_idle_clients_go() {
     says(&mut client, "CLIENT PAUSE 600000 WRITE", "+OK");
     writer.send(&[request(&[b"PING"]), request(&[b"INCR", b"k"])].concat()).expect("it reads");
     assert_eq!(next(&mut writer), "+PONG");
+    let mut goes = cluster.client(1);
+    goes.send(b"CLIENT SETNAME goes\r\nINCR k\r\n").expect("it reads");
+    assert_eq!(next(&mut goes), "+OK");
+    drop(goes);
+    until("it is let go", || {
+        (!client.line("CLIENT LIST").text().contains("name=goes")).then_some(())
+    });
     says(&mut client, "GET k", "nil");
     says(&mut client, "CLIENT UNPAUSE", "+OK");
     assert_eq!(next(&mut writer), ":1");

@@ -182,11 +182,7 @@ async fn serve(
     let port_settings =
         PortSettings { password: settings.password.clone(), tls, shutdown: shutdown.clone() };
     let [quic_address, plain_address, cluster_address, _] = settings.listen;
-    let registry = Arc::new(Registry::new(
-        descriptors.clients.min(budgets.clients),
-        limits::LARGE_REQUEST_BYTES_MAX,
-        budgets.answers,
-    ));
+    let registry = Arc::new(Registry::new(descriptors.clients.min(budgets.clients), &budgets));
     let cannot = |what: &str, address, error| {
         StartError(format!("cannot listen for {what} on {address}: {error}"))
     };

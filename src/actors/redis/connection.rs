@@ -72,6 +72,8 @@ impl Batch {
 struct Pending {
     found: Option<Resolved>,
     version: RespVersion,
+    /// The one that was selected when it came.
+    database: u8,
     /// Its client wants the answer.
     is_shown: bool,
     /// It was not understood, or not allowed.
@@ -98,12 +100,6 @@ impl Pending {
         error.code == "NOPERM" && self.found.is_some_and(|found| found.spec().is(flag::BLOCKING))
     }
 
-    /// Whether a read before it, carried out after it, finds the same.
-    fn leaves_reads_alone(&self) -> bool {
-        let harmless = [Name::Ping, Name::Echo, Name::Quit, Name::Client, Name::Multi];
-        self.only_reads() || self.is_rejected || harmless.into_iter().any(|name| self.is(name))
-    }
-
     /// Whether it certainly changes nothing.
     fn only_reads(&self) -> bool {
         self.found.is_some_and(|found| found.spec().is(flag::READONLY))
@@ -113,6 +109,8 @@ impl Pending {
 /// Where a client's words come from.
 struct Inlet {
     buffer: BytesMut,
+    /// The room that large ones take.
+    held: Held,
     guest: Guest,
 }
 
@@ -172,14 +170,11 @@ impl Connection {
         stream: &mut S,
     ) -> std::io::Result<()> {
         let mut decoder = Decoder::new(self.limits());
-        let mut held = Held::new(self.caller.port.registry.room.clone());
-        let mut output = Output::new(
-            stream,
-            self.caller.entry.clone(),
-            self.caller.port.registry.answers.clone(),
-        );
+        let held = Held::new(self.caller.port.registry.room.clone());
+        let mut output =
+            Output::new(stream, self.caller.entry.clone(), self.caller.port.registry.clone());
         let guest = self.caller.router.shared().closing.doors.enter();
-        let mut inlet = Inlet { buffer: BytesMut::new(), guest };
+        let mut inlet = Inlet { buffer: BytesMut::new(), held, guest };
         let mut is_last = false;
         loop {
             self.caller.entry.holds(decoder.held_bytes().saturating_add(inlet.buffer.len()));
@@ -190,7 +185,7 @@ impl Connection {
                 self.run(requests, &mut inlet, &mut output).await?;
                 self.make_known();
                 decoder.set_limits(self.limits());
-                held.answered();
+                inlet.held.answered();
             }
             self.caller.entry.holds(decoder.held_bytes().saturating_add(inlet.buffer.len()));
             if let Some(trouble) = &trouble {
@@ -214,13 +209,11 @@ impl Connection {
                 is_last = inlet.guest.must_go();
                 tokio::select! {
                     biased;
-                    () = held.hold(decoder.wanted_bytes().max(inlet.buffer.len())) => {}
+                    () = inlet.held.hold(decoder.wanted_bytes().max(inlet.buffer.len())) => {}
                     () = self.caller.entry.killed() => return Ok(()),
                 }
                 let left = self.idle_time_left();
-                match next(&mut output, &mut inlet, &held, &self.listening, is_between, left)
-                    .await?
-                {
+                match next(&mut output, &mut inlet, &self.listening, is_between, left).await? {
                     Next::Read(0) => return Ok(()),
                     _ if self.caller.entry.is_killed() => return Ok(()),
                     Next::Read(_) | Next::News => {}
@@ -437,7 +430,6 @@ enum Next {
 async fn next<S: AsyncRead + AsyncWrite + Unpin>(
     output: &mut Output<'_, S>,
     inlet: &mut Inlet,
-    held: &Held,
     listening: &Listening,
     is_between: bool,
     idle_time_left: Option<Duration>,
@@ -446,7 +438,7 @@ async fn next<S: AsyncRead + AsyncWrite + Unpin>(
         biased;
         read = output.read(&mut inlet.buffer) => read.map(Next::Read),
         () = inlet.guest.told_to_go(), if is_between => Ok(Next::MustGo),
-        () = held.outstayed() => Ok(Next::Outstayed),
+        () = inlet.held.outstayed() => Ok(Next::Outstayed),
         () = listening.stirred() => Ok(Next::News),
         () = async { tokio::time::sleep(idle_time_left.unwrap_or_default()).await },
             if idle_time_left.is_some() => Ok(Next::MustGo),

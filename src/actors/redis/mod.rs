@@ -6,6 +6,7 @@
 
 mod about;
 mod acl;
+mod ahead;
 mod audit;
 mod caller;
 mod census;

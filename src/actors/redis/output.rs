@@ -1,20 +1,22 @@
 //! A connection's way out: replies gather here and leave in large writes.
 //!
 //! What must always hold: no more than [`GATHERED_BYTES`] and one reply wait for the client, who may be
-//! slow, and a client that takes nothing for [`PATIENCE`] is let go.
+//! slow, and a client that neither takes nor sends anything for [`PATIENCE`] is let go.
 
-use super::held::{FREE_BYTES, Room};
-use super::registry::Entry;
+use super::ahead::Ahead;
+use super::held::FREE_BYTES;
+use super::registry::{Entry, Registry};
 use crate::actors::tallies::Counter;
 use crate::kv::Reply;
 use crate::kv::flow::Head;
 use crate::net::resp::{RespVersion, Unfinished, encode, encode_push};
 use bytes::{Buf, BytesMut};
-use std::future::Future;
 use std::io;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
+use tokio::time::sleep;
 
 /// So many bytes are gathered before they are written in the middle of a pipeline.
 const GATHERED_BYTES: usize = 1024 * 1024;
@@ -24,8 +26,10 @@ const KEPT_BYTES: usize = 256 * 1024;
 const PATIENCE: Duration = Duration::from_secs(60);
 /// How long a client that was told why it has to go may still send.
 const LINGER: Duration = Duration::from_millis(500);
-/// So much of what a client sends while it waits for a long reply is read, bytes.
-const AHEAD_BYTES_MAX: usize = 1024 * 1024;
+/// When a client has taken nothing for so long, it may be sending still: then that is read.
+const STUCK: Duration = Duration::from_millis(20);
+/// So much of what a client sends behind a command that waits is read, bytes.
+const WAITING_BYTES_MAX: usize = 1024 * 1024;
 
 /// See the module's first lines.
 pub(super) struct Output<'a, S> {
@@ -34,23 +38,21 @@ pub(super) struct Output<'a, S> {
     gathered: BytesMut,
     /// The present long reply.
     long: Unfinished,
-    /// What the client has sent while it waited for that.
-    ahead: BytesMut,
-    /// Where large answers are kept until the client has taken them.
-    room: Arc<Room>,
+    ahead: Ahead,
+    registry: Arc<Registry>,
     patience: Duration,
 }
 
 impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
     /// The way out of this connection.
-    pub(super) fn new(stream: &'a mut S, entry: Arc<Entry>, room: Arc<Room>) -> Self {
+    pub(super) fn new(stream: &'a mut S, entry: Arc<Entry>, registry: Arc<Registry>) -> Self {
         Self {
             stream,
             entry,
             gathered: BytesMut::new(),
             long: Unfinished::default(),
-            ahead: BytesMut::new(),
-            room,
+            ahead: Ahead::new(registry.ahead.clone()),
+            registry,
             patience: PATIENCE,
         }
     }
@@ -103,41 +105,72 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
         if self.gathered.is_empty() {
             return Ok(());
         }
-        let Self { stream, entry, gathered, patience, room, .. } = self;
-        Counter::BuffersGrown.add_some((gathered.capacity() > KEPT_BYTES).into());
-        while !gathered.is_empty() {
-            entry.owes(gathered.len());
-            let is_large = gathered.len() > FREE_BYTES;
-            let written = tokio::select! {
-                biased;
-                // Not `write_buf`: its `writev` takes the long way through the kernel's files.
-                written = patiently(*patience, entry, stream.write(gathered)) => written?,
-                () = room.crowded(), if is_large => {
-                    let why = "it takes nothing of a large reply, and others wait for its room";
-                    return Err(io::Error::new(io::ErrorKind::TimedOut, why));
-                }
-            };
+        Counter::BuffersGrown.add_some((self.gathered.capacity() > KEPT_BYTES).into());
+        while !self.gathered.is_empty() {
+            self.entry.owes(self.gathered.len());
+            let written = self.step().await?;
             if written == 0 {
                 return Err(io::ErrorKind::WriteZero.into());
             }
-            if written == gathered.len() {
+            if written == self.gathered.len() {
                 // The next replies take the same place, which the processor may still have at hand.
-                gathered.clear();
+                self.gathered.clear();
             } else {
-                gathered.advance(written);
+                self.gathered.advance(written);
             }
-            entry.stir();
+            self.entry.stir();
             Counter::BytesOut.add(written);
             Counter::Writes.add(1);
         }
-        entry.owes(0);
-        // TLS may keep the end of it back.
-        patiently(*patience, entry, stream.flush()).await?;
-        if gathered.capacity() > KEPT_BYTES {
+        self.entry.owes(0);
+        self.step().await?;
+        if self.gathered.capacity() > KEPT_BYTES {
             Counter::BuffersShrunk.add(1);
-            *gathered = BytesMut::new();
+            self.gathered = BytesMut::new();
         }
         Ok(())
+    }
+
+    /// One [`put`] of what has gathered.
+    async fn step(&mut self) -> io::Result<usize> {
+        tokio::select! {
+            // First what is nearly always ready at once: whoever kills its own connection still hears so.
+            biased;
+            written = put(self.stream, &self.gathered) => return written,
+            () = async { sleep(STUCK).await } => {}
+        }
+        Box::pin(self.step_when_stuck()).await
+    }
+
+    /// The same, while the client's requests are read ahead.
+    async fn step_when_stuck(&mut self) -> io::Result<usize> {
+        let Self { stream, entry, gathered, ahead, registry, patience, .. } = self;
+        let (mut from, mut to) = tokio::io::split(stream);
+        let is_large = gathered.len() > FREE_BYTES;
+        let mut crowded = pin!(async {
+            tokio::select! {
+                () = registry.answers.crowded() => {}
+                () = registry.room.crowded() => {}
+            }
+        });
+        let mut may_send = true;
+        let why = loop {
+            tokio::select! {
+                biased;
+                written = put(&mut to, gathered) => return written,
+                () = entry.killed() => return Err(io::ErrorKind::ConnectionAborted.into()),
+                () = &mut crowded, if is_large => break "others wait for its room",
+                read = ahead.read(&mut from), if may_send => may_send = read?,
+                () = sleep(*patience) => break match ahead.needs_room() {
+                    true => "its pipeline is longer than there is room for: send it in parts, or \
+                             give the node more memory",
+                    false => "it has been silent for too long",
+                },
+            }
+        };
+        let (client, sent_bytes) = (entry.address, ahead.bytes());
+        tracing::warn!(%client, sent_bytes, "a client that takes no replies is let go: {why}");
+        Err(io::ErrorKind::TimedOut.into())
     }
 
     /// Reads what the client sends; 0 when nothing will come any more.
@@ -145,35 +178,52 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
     /// # Errors
     /// When the client is gone.
     pub(super) async fn read(&mut self, buffer: &mut BytesMut) -> io::Result<usize> {
-        let read = if self.ahead.is_empty() {
-            self.stream.read_buf(buffer).await
-        } else {
-            buffer.extend_from_slice(&self.ahead);
-            Ok(std::mem::take(&mut self.ahead).len())
+        let read = match self.ahead.take() {
+            None => self.stream.read_buf(buffer).await,
+            Some(piece) => {
+                buffer.extend_from_slice(&piece);
+                Ok(piece.len())
+            }
         };
         self.entry.stir();
         Counter::Reads.add(1);
         read.inspect(|bytes| Counter::BytesIn.add(*bytes))
     }
 
-    /// Writes what has gathered, and lets some time pass while a long reply is not ready.
-    ///
-    /// # Errors
-    /// When the client is gone or killed. Only who reads hears that it has gone.
-    pub(super) async fn pause(&mut self, time: Duration) -> io::Result<()> {
-        self.write().await?;
-        let mut over = std::pin::pin!(tokio::time::sleep(time));
+    /// Resolves when the client has closed its side, or is killed.
+    pub(super) async fn gone(&mut self) {
         loop {
-            let has_room = self.ahead.len() < AHEAD_BYTES_MAX;
             let is_there = tokio::select! {
                 biased;
-                read = self.stream.read_buf(&mut self.ahead), if has_room => read? > 0,
                 () = self.entry.killed() => false,
-                () = &mut over => return Ok(()),
+                read = self.ahead.read(self.stream), if self.ahead.bytes() < WAITING_BYTES_MAX => {
+                    read.unwrap_or(false)
+                }
             };
             if !is_there {
-                return Err(io::ErrorKind::ConnectionAborted.into());
+                return;
             }
+        }
+    }
+
+    /// Whether that has been heard by now.
+    pub(super) async fn has_gone(&mut self) -> bool {
+        tokio::select! {
+            biased;
+            () = self.gone() => true,
+            () = std::future::ready(()) => false,
+        }
+    }
+
+    /// Writes what has gathered, and lets some time pass while a command cannot go on.
+    ///
+    /// # Errors
+    /// When the client is gone or killed.
+    pub(super) async fn pause(&mut self, time: Duration) -> io::Result<()> {
+        self.write().await?;
+        match tokio::time::timeout(time, self.gone()).await {
+            Ok(()) => Err(io::ErrorKind::ConnectionAborted.into()),
+            Err(_) => Ok(()),
         }
     }
 
@@ -195,28 +245,23 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
     }
 }
 
-/// Waits for one step of a write.
-async fn patiently<T>(
-    patience: Duration,
-    entry: &Entry,
-    step: impl Future<Output = io::Result<T>>,
-) -> io::Result<T> {
-    tokio::select! {
-        // First what is nearly always ready at once: whoever kills its own connection still hears so.
-        biased;
-        done = step => done,
-        () = async { tokio::time::sleep(patience).await } => {
-            Err(io::Error::new(io::ErrorKind::TimedOut, "it takes no replies"))
-        }
-        () = entry.killed() => Err(io::Error::new(io::ErrorKind::ConnectionAborted, "it was killed")),
-    }
+/// Writes some of these bytes; without any, what TLS has kept back of the last ones.
+async fn put(to: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<usize> {
+    // Not `write_buf`: its `writev` takes the long way through the kernel's files.
+    if bytes.is_empty() { to.flush().await.map(|()| 0) } else { to.write(bytes).await }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::super::registry::Registry;
     use super::*;
+    use crate::budgets::Budgets;
     use bytes::Bytes;
+
+    const AHEAD_BYTES: usize = 4 * GATHERED_BYTES;
+
+    fn registry() -> Arc<Registry> {
+        Arc::new(Registry::new(2, &Budgets { ahead: AHEAD_BYTES, ..Budgets::default() }))
+    }
 
     fn entry(registry: &Registry) -> Arc<Entry> {
         let address = "127.0.0.1:1".parse().unwrap();
@@ -229,14 +274,14 @@ mod tests {
 
     #[tokio::test]
     async fn many_replies_leave_before_all_are_there() {
-        let registry = Registry::new(1, 0, 0);
+        let registry = registry();
         let (mut ours, mut theirs) = tokio::io::duplex(64 * 1024);
         let reader = tokio::spawn(async move {
             let mut all = Vec::new();
             theirs.read_to_end(&mut all).await.unwrap();
             all.len()
         });
-        let mut output = Output::new(&mut ours, entry(&registry), registry.answers.clone());
+        let mut output = Output::new(&mut ours, entry(&registry), registry.clone());
         for _ in 0..5 {
             output.reply(large(), RespVersion::Resp2).await.unwrap();
             assert!(output.gathered.is_empty());
@@ -251,19 +296,47 @@ mod tests {
 
     #[tokio::test]
     async fn a_client_that_takes_nothing_is_let_go() {
-        let registry = Registry::new(1, 0, 0);
+        let registry = registry();
         let (mut ours, _theirs) = tokio::io::duplex(1024);
-        let mut output = Output::new(&mut ours, entry(&registry), registry.answers.clone());
+        let mut output = Output::new(&mut ours, entry(&registry), registry.clone());
         output.patience = Duration::from_millis(20);
         let error = output.reply(large(), RespVersion::Resp2).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
     }
 
     #[tokio::test]
+    async fn a_pipeline_is_read_while_its_replies_are_stuck_as_far_as_there_is_room() {
+        let registry = registry();
+        // The first gives its room back.
+        for (bytes, fits) in [(2 * AHEAD_BYTES, false), (AHEAD_BYTES, true)] {
+            let (mut ours, theirs) = tokio::io::duplex(1024);
+            let sent = Vec::from_iter((0..bytes).map(|at| (at % 251) as u8));
+            let (mut from, mut to) = tokio::io::split(theirs);
+            let pipeline = sent.clone();
+            tokio::spawn(async move {
+                to.write_all(&pipeline).await?;
+                tokio::io::copy(&mut from, &mut tokio::io::sink()).await
+            });
+            // As TLS does, it keeps the end of a reply back.
+            let mut ours = tokio::io::BufStream::with_capacity(1, 4096, &mut ours);
+            let mut output = Output::new(&mut ours, entry(&registry), registry.clone());
+            output.patience = if fits { PATIENCE } else { 10 * STUCK };
+            output.line(&[b'x'; 2048]);
+            assert_eq!(output.write().await.is_ok(), fits);
+            assert!(output.ahead.bytes() < AHEAD_BYTES + GATHERED_BYTES);
+            let mut buffer = BytesMut::new();
+            while fits && buffer.len() < bytes {
+                output.read(&mut buffer).await.unwrap();
+            }
+            assert!(!fits || buffer == sent);
+        }
+    }
+
+    #[tokio::test]
     async fn a_pause_keeps_what_comes_and_hears_that_the_client_has_gone() {
-        let registry = Registry::new(1, 0, 0);
+        let registry = registry();
         let (mut ours, mut theirs) = tokio::io::duplex(1024);
-        let mut output = Output::new(&mut ours, entry(&registry), registry.answers.clone());
+        let mut output = Output::new(&mut ours, entry(&registry), registry.clone());
         theirs.write_all(b"NG").await.unwrap();
         output.pause(Duration::from_millis(1)).await.unwrap();
         let mut buffer = BytesMut::from("PI");
@@ -275,10 +348,10 @@ mod tests {
 
     #[tokio::test]
     async fn a_client_that_takes_nothing_can_be_killed() {
-        let registry = Registry::new(1, 0, 0);
+        let registry = registry();
         let (mut ours, _theirs) = tokio::io::duplex(1024);
         let entry = entry(&registry);
-        let mut output = Output::new(&mut ours, entry.clone(), registry.answers.clone());
+        let mut output = Output::new(&mut ours, entry.clone(), registry.clone());
         let all = crate::kv::parse::KillFilter::default();
         let (error, killed) = tokio::join!(output.reply(large(), RespVersion::Resp2), async {
             tokio::task::yield_now().await;

@@ -207,7 +207,7 @@ mod tests {
 
     #[tokio::test]
     async fn a_handshake_ends_with_its_time_or_its_place() {
-        let registry = Registry::new(1, 0, 0);
+        let registry = Registry::new(1, &Default::default());
         let address = "127.0.0.1:1".parse().unwrap();
         let open = || registry.open(address, address, Duration::ZERO);
         let entry = open().unwrap();

@@ -1,6 +1,7 @@
 //! The connections of a node, for CLIENT LIST, CLIENT KILL and the limit on their number; and what they share.
 
 use super::about::About;
+use super::ahead::AheadRoom;
 use super::census::Newest;
 use super::denials::Denials;
 use super::following::Following;
@@ -12,8 +13,10 @@ use super::sizes::Sizes;
 use super::slowlog::SlowLog;
 use crate::actors::hub::Ear;
 use crate::actors::process;
+use crate::budgets::Budgets;
 use crate::kv::Words;
 use crate::kv::parse::{KillFilter, Resolved};
+use crate::limits::LARGE_REQUEST_BYTES_MAX;
 use crate::net::resp::RespVersion;
 use bytes::Bytes;
 use nix::time::{ClockId, clock_gettime};
@@ -33,6 +36,8 @@ pub(crate) struct Registry {
     pub room: Arc<Room>,
     /// Where they keep large answers.
     pub answers: Arc<Room>,
+    /// Where they keep what is read ahead.
+    pub(super) ahead: AheadRoom,
     /// How large values are that clients get here, about.
     pub sizes: Sizes,
     connections: Mutex<Connections>,
@@ -159,12 +164,13 @@ impl Drop for Blocked<'_> {
 }
 
 impl Registry {
-    /// Of a node that may have so many connections, and so many bytes of their large requests and answers.
-    pub(crate) fn new(connections_max: usize, request_bytes: usize, answer_bytes: usize) -> Self {
+    /// Of a node that may have so many connections.
+    pub(crate) fn new(connections_max: usize, budgets: &Budgets) -> Self {
         Self {
             connections_max,
-            room: Arc::new(Room::new(request_bytes)),
-            answers: Arc::new(Room::new(answer_bytes)),
+            room: Arc::new(Room::new(LARGE_REQUEST_BYTES_MAX)),
+            answers: Arc::new(Room::new(budgets.answers)),
+            ahead: AheadRoom::new(budgets.ahead),
             sizes: Sizes::default(),
             connections: Mutex::default(),
             last_id: AtomicU64::new(0),
@@ -465,7 +471,7 @@ mod tests {
 
     #[test]
     fn a_line_tells_what_a_connection_does() {
-        let registry = Registry::new(1, 0, 0);
+        let registry = Registry::new(1, &Budgets::default());
         let address = |text: &str| text.parse().unwrap();
         let entry = registry
             .open(address("[::ffff:10.0.0.7]:41"), address("[::1]:6379"), Duration::ZERO)
@@ -487,7 +493,7 @@ mod tests {
 
     #[test]
     fn strangers_make_room_and_clients_do_not() {
-        let registry = Registry::new(3, 0, 0);
+        let registry = Registry::new(3, &Budgets::default());
         let [client, port] = ["127.0.0.1:1", "127.0.0.1:2"].map(|text| text.parse().unwrap());
         let open = || registry.open(client, port, Duration::ZERO);
         let [one, two, three] = [(); 3].map(|()| open().unwrap());

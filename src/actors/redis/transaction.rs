@@ -225,6 +225,9 @@ impl Queue {
             Parsed::Connection(
                 command @ (ConnectionCommand::Client(_)
                 | ConnectionCommand::Auth { .. }
+                | ConnectionCommand::Hello(_)
+                | ConnectionCommand::ReadOnly(_)
+                | ConnectionCommand::Asking
                 | ConnectionCommand::Unwatch
                 | ConnectionCommand::Listen(..)
                 | ConnectionCommand::Leave(..)),

@@ -36,6 +36,16 @@ enum Origin {
     Split { split: Box<Split>, units: Vec<usize> },
 }
 
+impl Origin {
+    fn units(&self) -> &[usize] {
+        match self {
+            Self::Ready(_) => &[],
+            Self::Unit { unit, .. } => std::slice::from_ref(unit),
+            Self::Split { units, .. } => units,
+        }
+    }
+}
+
 struct Draft {
     target: Target,
     asks: Vec<Ask>,
@@ -46,6 +56,10 @@ struct Draft {
 pub(super) struct Turn {
     units: Few<Draft>,
     origins: Few<Origin>,
+    /// For each unit: the commands before this place have a write of their group behind them.
+    last_writes: Few<usize>,
+    /// Once it is answered: the places for which [`Turn::may_repeat`] holds.
+    repeatable: Vec<usize>,
     ready_bytes: usize,
     /// Strings asked for: they may be large, while elements of collections rarely are.
     strings: usize,
@@ -95,6 +109,8 @@ impl Turn {
         Self {
             units: Few::new(),
             origins: Few::with_capacity(commands),
+            last_writes: Few::new(),
+            repeatable: Vec::new(),
             ready_bytes: 0,
             strings: 0,
             values: 0,
@@ -157,7 +173,10 @@ impl Turn {
         command: Command,
     ) -> Result<(), Command> {
         let values = values_of(&command);
-        if self.sealed || !self.has_room_for(values) {
+        // It would not be repeated, and so might see less than a read before it that is.
+        let lags =
+            self.is_brief && matches!(command, Command::Together { .. }) && !command.is_write();
+        if self.sealed || lags || !self.has_room_for(values) {
             return Err(command);
         }
         let Some(target) = self.routed(router, || target_of(router, bucket)) else {
@@ -239,28 +258,36 @@ impl Turn {
         // Mostly all commands go to one group.
         let expected = if self.units.is_empty() { self.origins.capacity() } else { 0 };
         self.units.push(Draft { target, asks: Vec::with_capacity(expected), bytes: 0 });
+        self.last_writes.push(0);
         self.units.len() - 1
     }
 
     fn push(&mut self, unit: usize, command: Command, bytes: usize) {
+        if changes(&command) {
+            let target = self.units[unit].target;
+            let same =
+                self.units.iter().zip(&mut self.last_writes).filter(|(it, _)| it.target == target);
+            same.for_each(|(_, last)| *last = self.origins.len());
+        }
         let unit = &mut self.units[unit];
         unit.bytes += bytes;
         unit.asks.push(Ask { command, session: None });
     }
 
-    /// Sends everything off; the replies, in order. It is not to be used any more.
+    /// Whether the command at this place, whose reply is too large or stands behind one that is, may be carried
+    /// out again: it has gone to a group, and would see no write that its client sent later.
+    pub(super) fn may_repeat(&self, place: usize) -> bool {
+        self.repeatable.binary_search(&place).is_ok()
+    }
+
+    /// Sends everything off; the replies, in order. No more commands join it.
     pub(super) async fn finish(&mut self, router: &Router, mode: Mode) -> Few<Reply> {
         let mode = if self.is_forwarded { Mode::Cluster } else { mode };
-        let final_reads = if self.is_brief {
-            self.units.iter().map(before_last_write).collect()
-        } else {
-            Vec::new()
-        };
         let settled = match self.submit(router, mode) {
             Some(ticket) => ticket.await,
             None => Few::new(),
         };
-        let mut replies = self.replies(settled, &final_reads, router, mode);
+        let mut replies = self.replies(settled, router, mode);
         for reply in &mut replies {
             if let Reply::Redirect(redirect) = *reply {
                 *reply = Box::pin(cluster::moved(router, redirect)).await.into();
@@ -282,22 +309,13 @@ impl Turn {
     }
 
     /// Puts together what has become of its units, and sends on what scripts have published.
-    fn replies(
-        &mut self,
-        settled: Few<Settled>,
-        final_reads: &[usize],
-        router: &Router,
-        mode: Mode,
-    ) -> Few<Reply> {
+    fn replies(&mut self, settled: Few<Settled>, router: &Router, mode: Mode) -> Few<Reply> {
         let mut units: Few<_> = settled.into_iter().map(|one| Answered::of(one, mode)).collect();
-        for (unit, count) in units.iter_mut().zip(final_reads) {
-            let replies = unit.replies.as_mut_slice().iter_mut().take(*count);
-            for reply in replies.filter(|reply| reply.is_too_large()) {
-                *reply = ReplyError::too_large_before_writes().into();
-            }
-        }
         let (mut replies, mut news) = (Few::with_capacity(self.origins.len()), Vec::new());
-        for origin in self.origins.drain(..) {
+        let mut is_any_too_large = false;
+        for (place, origin) in self.origins.drain(..).enumerate() {
+            let is_final = origin.units().iter().any(|unit| place < self.last_writes[*unit]);
+            let may_repeat = !is_final && !origin.units().is_empty();
             let reply = match origin {
                 Origin::Ready(reply) => reply,
                 Origin::Unit { unit, bucket } => match units[unit].leader {
@@ -312,7 +330,14 @@ impl Turn {
                     split.join(replies.collect())
                 }
             };
+            is_any_too_large |= reply.is_too_large();
+            if is_any_too_large && may_repeat {
+                self.repeatable.push(place);
+            }
             replies.push(match reply.without_news(&mut news) {
+                reply if is_final && self.is_brief && reply.is_too_large() => {
+                    ReplyError::too_large_before_writes().into()
+                }
                 Reply::Error(error) => error.in_redis_words().into(),
                 reply => reply,
             });
@@ -360,13 +385,12 @@ fn in_order(asks: Vec<Ask>) -> Vec<Ask> {
     asks.into_iter().map(|ask| Ask { command: ask.command.at_length(), ..ask }).collect()
 }
 
-/// So many of a unit's commands have a write behind them, and must not be repeated.
-fn before_last_write(unit: &Draft) -> usize {
-    let changes = |command: &Command| match command {
+/// Whether a read that is repeated must not come behind it.
+fn changes(command: &Command) -> bool {
+    match command {
         Command::Words(words) if words.is_write() => words.as_read().is_none(),
         command => command.is_write(),
-    };
-    unit.asks.iter().rposition(|ask| changes(&ask.command)).unwrap_or(0)
+    }
 }
 
 fn target_of(router: &Router, bucket: Bucket) -> Target {

@@ -71,11 +71,10 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> io::Result<()> {
         self.flush(batch, output).await?;
-        output.write().await?;
         while self.is_paused(found) {
-            if tokio::time::timeout(LOOK, self.caller.entry.killed()).await.is_ok() {
-                return Err(io::ErrorKind::ConnectionAborted.into());
-            }
+            self.bring_news(output).await?;
+            // As in Redis, nothing is done for a client that has given up: it may send the same again.
+            output.pause(LOOK).await?;
         }
         batch.start = Instant::now();
         Ok(())
@@ -85,8 +84,11 @@ impl Connection {
     fn show(&self, found: Resolved, words: &[Bytes]) {
         let monitors = &self.shared.monitors;
         if monitors.is_any() && !found.spec().is(flag::ADMIN) {
-            let database = self.transaction.database().unwrap_or(self.caller.database);
-            monitors.show(database, self.caller.entry.address, redacted::words(found, words));
+            monitors.show(
+                self.database(),
+                self.caller.entry.address,
+                redacted::words(found, words),
+            );
         }
     }
 

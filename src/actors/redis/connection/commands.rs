@@ -43,7 +43,9 @@ impl Connection {
                 Some(Name::Exec) => self.transaction.abort(&error),
                 _ => error,
             });
-            let parsed = admitted.and_then(|found| self.place(parse_at_port(found, words)?));
+            let database = self.database();
+            let parsed =
+                admitted.and_then(|found| self.place(parse_at_port(found, words)?, database));
             let is_message =
                 matches!(parsed, Ok(Parsed::Publish(_))) && !self.transaction.is_open();
             // Messages and other commands do not overtake each other.
@@ -67,13 +69,14 @@ impl Connection {
             batch.pending.push(Pending {
                 found,
                 version,
+                database,
                 is_shown,
                 is_rejected,
                 is_queued,
                 within,
                 request,
             });
-            if self.closing {
+            if self.closing || self.caller.entry.is_killed() {
                 break;
             }
         }
@@ -101,6 +104,7 @@ impl Connection {
         let is_ping = found.is_some_and(|found| found.command.id == Name::Ping);
         match parsed {
             Ok(Parsed::Data(Command::Words(words))) if words.patience().is_some() => {
+                self.caller.entry.set_last(found, self.caller.version);
                 let reply = Box::pin(self.wait(batch, words, asked, inlet, output)).await?;
                 // To wait is not to be slow.
                 batch.start = Instant::now();

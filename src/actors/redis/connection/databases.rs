@@ -10,9 +10,13 @@ use crate::kv::{ClusterWide, Command, Reply, ReplyError};
 const DATABASES_LEVEL: u32 = 4;
 
 impl Connection {
-    /// Makes what was asked for one on the keys of the connection's database.
-    pub(super) fn place(&self, parsed: Parsed) -> Result<Parsed, ReplyError> {
-        let database = self.transaction.database().unwrap_or(self.caller.database);
+    /// That of the next command, which within a transaction may be another than the connection's.
+    pub(super) fn database(&self) -> u8 {
+        self.transaction.database().unwrap_or(self.caller.database)
+    }
+
+    /// Makes what was asked for one on the keys of a database.
+    pub(super) fn place(&self, parsed: Parsed, database: u8) -> Result<Parsed, ReplyError> {
         Ok(match parsed {
             Parsed::Across(_, other) if other != 0 && self.caller.mode() == Mode::Here => {
                 let text = "Copying to another database is not allowed in cluster mode";

@@ -69,7 +69,7 @@ impl Listening {
         }
         self.counts = [0; 3];
         self.show();
-        while let Ok(Some(_)) = self.entry.ear.next() {}
+        while self.entry.ear.next().is_some() {}
     }
 
     /// For CLIENT LIST.
@@ -206,32 +206,28 @@ impl Connection {
         Ok(())
     }
 
-    /// Brings the client the messages that have come for it.
+    /// Brings the client the messages that have come for it. Those that come meanwhile stir it again:
+    /// a client that never catches up is still heard in between.
     pub(super) async fn bring_news<S: AsyncRead + AsyncWrite + Unpin>(
-        &mut self,
+        &self,
         output: &mut Output<'_, S>,
     ) -> io::Result<()> {
-        loop {
-            let next = self.caller.entry.ear.next();
-            let Ok(next) = next else {
-                tracing::info!(
-                    client = %self.caller.entry.address,
-                    "a client that listens is let go: it does not take its messages"
-                );
-                return Err(io::ErrorKind::ConnectionAborted.into());
-            };
-            match next {
-                None => return Ok(()),
-                Some(Heard::Command(line)) => {
-                    output.reply(Reply::Status(line.to_string()), self.caller.version).await?
-                }
-                Some(heard) => {
-                    if let Some(items) = self.message(heard) {
-                        output.push(&items, self.caller.version).await?;
-                    }
-                }
+        let ear = &self.caller.entry.ear;
+        let Some(waiting) = ear.waiting() else {
+            tracing::info!(
+                client = %self.caller.entry.address,
+                "a client that listens is let go: it does not take its messages"
+            );
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        };
+        for heard in std::iter::from_fn(|| ear.next()).take(waiting) {
+            if let Heard::Command(line) = heard {
+                output.reply(Reply::Status(line.to_string()), self.caller.version).await?;
+            } else if let Some(items) = self.message(heard) {
+                output.push(&items, self.caller.version).await?;
             }
         }
+        Ok(())
     }
 
     /// `None` if the client may not know of it, or could not tell it from a reply.

@@ -150,6 +150,7 @@ impl Connection {
     pub(super) async fn tell_values<S: AsyncRead + AsyncWrite + Unpin>(
         &mut self,
         keys: &[Bytes],
+        database: u8,
         version: RespVersion,
         output: &mut Output<'_, S>,
     ) -> io::Result<()> {
@@ -157,7 +158,8 @@ impl Connection {
         output.part(Some(head), Vec::new(), version).await?;
         for key in keys {
             let arguments = [Bytes::from_static(b"GET"), key.clone()];
-            let value = match self.repeat(&arguments, output).await? {
+            let value = self.repeat(&arguments, database, output).await?;
+            let value = match value.expect("GET is a matter of keys") {
                 Reply::Error(error) if error == ReplyError::wrong_type() => Reply::Nil,
                 Reply::Error(trouble) => return Err(broken_off(&trouble)),
                 value => value,

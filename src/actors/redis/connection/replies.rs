@@ -9,7 +9,7 @@ use crate::actors::tallies;
 use crate::kv::acl::Denial;
 use crate::kv::parse::{Parsed, Resolved, parse, resolve};
 use crate::kv::spec::{Name, flag};
-use crate::kv::{Command, End, Reply, ReplyError, Words};
+use crate::kv::{End, Reply, ReplyError, Words};
 use bytes::Bytes;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -34,37 +34,35 @@ impl Connection {
         self.note_slow(&batch.pending, took);
         let mut largest = 0;
         let mut long = std::mem::take(&mut batch.long).into_iter().peekable();
-        // A read that is repeated must not see the writes behind it.
-        let is_any_too_large = replies.iter().any(Reply::is_too_large);
-        let changes = |pending: &Pending| {
-            !pending.leaves_reads_alone() && self.long_read(&pending.request.arguments).is_none()
-        };
-        let last_write =
-            is_any_too_large.then(|| batch.pending.iter().rposition(changes)).flatten();
         let is_alone = batch.pending.len() == 1;
-        // Nor may the reads behind it see less than it has.
+        // The reads behind one that is repeated must not see less than it.
         let mut is_behind = false;
         for (place, (mut reply, pending)) in
             replies.into_iter().zip(batch.pending.drain(..)).enumerate()
         {
-            let is_stale = is_behind && !reply.is_too_large() && last_write < Some(place);
+            let (arguments, database) = (&pending.request.arguments, pending.database);
+            let is_stale = is_behind && !reply.is_too_large() && batch.turn.may_repeat(place);
             is_behind |= reply.is_too_large();
-            if is_stale && pending.is_shown && !pending.is_queued && !pending.is_rejected {
-                reply = Box::pin(self.read_again(&pending, output)).await?.unwrap_or(reply);
+            if is_stale
+                && pending.is_shown
+                && (pending.only_reads() || self.long_read(&pending).is_some())
+            {
+                reply = Box::pin(self.repeat(arguments, database, output)).await?.unwrap_or(reply);
             }
             let words = long.next_if(|(at, _)| *at == place).map(|(_, words)| words);
             let mut words = words.filter(|_| reply.is_too_large());
-            if words.is_none() && reply.is_too_large() && last_write <= Some(place) {
-                let arguments = &pending.request.arguments;
+            if words.is_none() && reply.is_too_large() && batch.turn.may_repeat(place) {
                 if pending.is(Name::MGet) && pending.is_shown {
-                    Box::pin(self.tell_values(&arguments[1..], pending.version, output)).await?;
+                    Box::pin(self.tell_values(&arguments[1..], database, pending.version, output))
+                        .await?;
                     self.count(&pending, took, End::Done);
                     continue;
                 }
                 if pending.only_reads() && !is_alone {
-                    reply = Box::pin(self.repeat(arguments, output)).await?;
+                    reply =
+                        Box::pin(self.repeat(arguments, database, output)).await?.unwrap_or(reply);
                 }
-                words = self.long_read(arguments).filter(|_| reply.is_too_large());
+                words = self.long_read(&pending).filter(|_| reply.is_too_large());
             }
             if pending.has(Name::Object) {
                 Box::pin(self.tell_uses(&pending, &mut reply)).await;
@@ -101,35 +99,15 @@ impl Connection {
         Ok(())
     }
 
-    /// Asks anew, and alone, for what did not fit one answer with others.
+    /// Asks anew, and alone, for a reply; `None` if the command is no matter of keys.
     pub(super) async fn repeat<S: AsyncRead + AsyncWrite + Unpin>(
         &mut self,
         arguments: &[Bytes],
-        output: &mut Output<'_, S>,
-    ) -> std::io::Result<Reply> {
-        match self.command_of(arguments) {
-            Some(command) => self.alone(Instant::now(), command, output).await,
-            None => Ok(ReplyError::reply_too_large().into()),
-        }
-    }
-
-    /// By which words the reply to a command can be told at any size.
-    fn long_read(&self, arguments: &[Bytes]) -> Option<Words> {
-        self.command_of(arguments)?.as_long_read(self.caller.router.level())
-    }
-
-    /// A newer reply to a command, if it reads keys.
-    async fn read_again<S: AsyncRead + AsyncWrite + Unpin>(
-        &mut self,
-        pending: &Pending,
+        database: u8,
         output: &mut Output<'_, S>,
     ) -> std::io::Result<Option<Reply>> {
-        let arguments = &pending.request.arguments;
-        if !pending.only_reads() && self.long_read(arguments).is_none() {
-            return Ok(None);
-        }
         let mut alone = Batch::new(Instant::now(), &self.value_size, 1);
-        match self.parsed(arguments) {
+        match self.parsed(arguments, database) {
             Ok(Parsed::Data(command)) => self.data(&mut alone, command, output).await?,
             Ok(Parsed::Split(split)) => self.split(&mut alone, split, output).await?,
             _ => return Ok(None),
@@ -137,15 +115,16 @@ impl Connection {
         Ok(self.finish(&mut alone.turn).await.pop())
     }
 
-    fn parsed(&self, arguments: &[Bytes]) -> Result<Parsed, ReplyError> {
-        self.place(parse(resolve(arguments)?, arguments)?)
-    }
-
-    fn command_of(&self, arguments: &[Bytes]) -> Option<Command> {
-        match self.parsed(arguments) {
-            Ok(Parsed::Data(command)) => Some(command),
+    /// By which words the reply to a command can be told at any size.
+    fn long_read(&self, pending: &Pending) -> Option<Words> {
+        match self.parsed(&pending.request.arguments, pending.database) {
+            Ok(Parsed::Data(command)) => command.as_long_read(self.caller.router.level()),
             _ => None,
         }
+    }
+
+    fn parsed(&self, arguments: &[Bytes], database: u8) -> Result<Parsed, ReplyError> {
+        self.place(parse(resolve(arguments)?, arguments)?, database)
     }
 
     /// What was queued counts when it is carried out.

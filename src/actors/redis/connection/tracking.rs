@@ -133,9 +133,11 @@ impl Connection {
         if tracking.options.no_loop && surely_changes(found, words) {
             trackers.writes(id, found.spec().keys_of(words));
         }
-        if tracking.notes_reads() {
-            let queued =
-                if found.command.id == Name::Exec { self.transaction.queued() } else { &[] };
+        let queued = if found.command.id == Name::Exec { self.transaction.queued() } else { &[] };
+        // A CLIENT CACHING among them is carried out too late for that.
+        let opts_in = tracking.options.caching == Some(true)
+            && queued.iter().any(|(found, _)| found.spec().name == "caching");
+        if tracking.notes_reads() || opts_in {
             let all =
                 queued.iter().map(|(found, words)| (*found, &words[..])).chain([(found, words)]);
             // Of a script without a trace all keys that it declares are noted.

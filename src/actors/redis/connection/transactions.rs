@@ -40,7 +40,7 @@ impl Connection {
             return Ok(());
         }
         queued.iter().for_each(|(found, _)| self.audit(*found));
-        let database = self.transaction.database().unwrap_or(self.caller.database);
+        let database = self.database();
         match self.transaction.exec() {
             Err(reply) => {
                 if matches!(reply, Reply::Array(_)) {

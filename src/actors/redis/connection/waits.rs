@@ -10,14 +10,11 @@ use crate::kv::parse::resolve;
 use crate::kv::{Command, Reply, ReplyError, Words};
 use crate::net::message::{Outcome, UnitId};
 use crate::time::UnixMillis;
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use std::io;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// So much of what a client sends meanwhile is read, bytes, and waits here. Only who reads hears that a client
-/// has gone.
-const AHEAD_BYTES_MAX: usize = 1024 * 1024;
 /// Before it is asked again after an error.
 const PAUSE: Duration = Duration::from_millis(100);
 /// A client may close its side right behind a command, and still read the reply. Once the command has
@@ -50,11 +47,11 @@ impl Connection {
             if may_find && blocked.as_ref().is_none_or(Blocked::pause) {
                 self.flush(batch, output).await?;
                 let is_late = blocked.is_some() || batch.arrived.elapsed() > HALF_CLOSED;
-                if is_late && has_gone(&mut inlet.buffer, output).await {
+                if entry.is_killed() || is_late && output.has_gone().await {
                     output.write().await?;
                     return Err(io::ErrorKind::ConnectionAborted.into());
                 }
-                let reply = self.attempt(batch.start, name.take(), &words, inlet, output).await?;
+                let reply = self.attempt(batch.start, name.take(), &words, output).await?;
                 if reply.is_too_large() {
                     // With the ids that stand for `$`.
                     let long = Command::Words(words).as_long_read(self.caller.router.level());
@@ -71,8 +68,9 @@ impl Connection {
             if left == 0 {
                 return Ok(Reply::NilArray);
             }
-            // Those before it are not kept waiting.
+            // Those before it are not kept waiting, nor are others for their room.
             output.write().await?;
+            inlet.held.answered();
             blocked.get_or_insert_with(|| entry.blocked(&port.registry, &words));
             let command = Command::Words(words.clone());
             let mode = self.caller.mode();
@@ -85,16 +83,7 @@ impl Connection {
                     biased;
                     () = &mut overdue => return Ok(Reply::NilArray),
                     settled = &mut rest => break settled,
-                    () = gone(&mut inlet.buffer, output) => return Err(io::ErrorKind::ConnectionAborted.into()),
-                    () = entry.ear.stirred() => {
-                        self.follow_policy();
-                        if self.closing {
-                            return Err(io::ErrorKind::ConnectionAborted.into());
-                        }
-                        self.bring_news(output).await?;
-                        output.write().await?;
-                    }
-                    () = entry.killed() => return Err(io::ErrorKind::ConnectionAborted.into()),
+                    () = output.gone() => return Err(io::ErrorKind::ConnectionAborted.into()),
                     how = entry.unblocked() => return Ok(match how {
                         Unblocked::InTime => Reply::NilArray,
                         Unblocked::WithError => {
@@ -102,8 +91,21 @@ impl Connection {
                         }
                     }),
                     () = inlet.guest.told_to_go() => {
+                        // Who waits for ever does not expect nil, and would not get it from Redis.
+                        if patience == u64::MAX {
+                            return Err(io::ErrorKind::ConnectionAborted.into());
+                        }
                         self.closing = true;
                         return Ok(Reply::NilArray);
+                    }
+                    // Last: messages may come without a pause.
+                    () = entry.ear.stirred() => {
+                        self.follow_policy();
+                        if self.closing {
+                            return Err(io::ErrorKind::ConnectionAborted.into());
+                        }
+                        self.bring_news(output).await?;
+                        output.write().await?;
                     }
                 }
             };
@@ -126,13 +128,12 @@ impl Connection {
     }
 
     /// Carries the command out once. The router may hold it for a whole election, so it is recalled
-    /// when its client goes.
+    /// when its client goes, or is killed.
     async fn attempt<S: AsyncRead + AsyncWrite + Unpin>(
         &mut self,
         start: Instant,
         name: Option<UnitId>,
         words: &Words,
-        inlet: &mut Inlet,
         output: &mut Output<'_, S>,
     ) -> io::Result<Reply> {
         let mut alone = Batch::new(start, &self.value_size, 1);
@@ -142,7 +143,7 @@ impl Connection {
         let replies = tokio::select! {
             biased;
             replies = &mut replies => replies,
-            () = gone(&mut inlet.buffer, output) => {
+            () = output.gone() => {
                 recall.pull();
                 replies.await
             }
@@ -198,30 +199,5 @@ impl Connection {
         }
         words.await_behind(ids.into_iter());
         Ok(None)
-    }
-}
-
-/// Resolves when the client has closed its side.
-async fn gone<S: AsyncRead + AsyncWrite + Unpin>(
-    buffer: &mut BytesMut,
-    output: &mut Output<'_, S>,
-) {
-    while buffer.len() < AHEAD_BYTES_MAX {
-        if !output.read(buffer).await.is_ok_and(|bytes| bytes > 0) {
-            return;
-        }
-    }
-    std::future::pending().await
-}
-
-/// Whether that has been heard by now.
-async fn has_gone<S: AsyncRead + AsyncWrite + Unpin>(
-    buffer: &mut BytesMut,
-    output: &mut Output<'_, S>,
-) -> bool {
-    tokio::select! {
-        biased;
-        () = gone(buffer, output) => true,
-        () = std::future::ready(()) => false,
     }
 }

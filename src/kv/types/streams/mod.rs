@@ -97,7 +97,7 @@ pub(in crate::kv) const COMMANDS: &[Spec] = &[
         .since("5.0.0", "Counts the entries of a stream."),
     stream("xpending", -3, READONLY, claims::xpending).keys(READ).tips(CHANGING)
         .since("5.0.0", "Lists what was delivered and not acknowledged.")
-        .costs("O(N) for N entries looked at"),
+        .costs("O(N + M) for N entries looked at and M consumers"),
     stream("xrange", -4, READONLY, writing::xrange).keys(READ).flows()
         .since("5.0.0", "Reads the entries between two IDs.").costs("O(log(N)+M) for M entries"),
     stream("xread", -4, READONLY | BLOCKING, reading::xread).keys(SOURCES)

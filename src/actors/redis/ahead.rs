@@ -1,0 +1,65 @@
+//! What a client sends while its connection is busy with earlier commands.
+//!
+//! Many clients write a whole pipeline before they read a reply (redis-py's `execute`, for one). If it is not read
+//! while replies are stuck, both sides wait for ever once the sockets are full. And only who reads hears that a
+//! client has gone.
+//!
+//! What must always hold: beyond one piece for each connection, all of it is bounded for the node as a whole.
+
+use bytes::{BufMut, BytesMut};
+use std::collections::VecDeque;
+use std::io;
+use std::sync::Arc;
+use tokio::io::{AsyncRead, AsyncReadExt};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+
+const PIECE_BYTES: usize = 64 * 1024;
+
+/// What the connections of a node may read ahead.
+#[derive(Clone, Debug)]
+pub(super) struct AheadRoom(Arc<Semaphore>);
+
+impl AheadRoom {
+    pub(super) fn new(bytes: usize) -> Self {
+        Self(Arc::new(Semaphore::new(bytes / PIECE_BYTES)))
+    }
+}
+
+/// See the module's first lines.
+pub(super) struct Ahead {
+    room: AheadRoom,
+    full: VecDeque<(BytesMut, OwnedSemaphorePermit)>,
+    last: BytesMut,
+}
+
+impl Ahead {
+    pub(super) fn new(room: AheadRoom) -> Self {
+        Self { room, full: VecDeque::new(), last: BytesMut::new() }
+    }
+
+    pub(super) fn bytes(&self) -> usize {
+        self.full.len() * PIECE_BYTES + self.last.len()
+    }
+
+    /// Whether it takes no more until there is room.
+    pub(super) fn needs_room(&self) -> bool {
+        self.last.len() == PIECE_BYTES
+    }
+
+    /// Reads some more, once there is room; `false` if no more will come. Nothing is lost if it is not awaited.
+    pub(super) async fn read(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<bool> {
+        if self.needs_room() {
+            let room = self.room.0.clone().acquire_owned().await.expect("it is never closed");
+            let full = std::mem::replace(&mut self.last, BytesMut::with_capacity(PIECE_BYTES));
+            self.full.push_back((full, room));
+        }
+        let most = PIECE_BYTES - self.last.len();
+        Ok(from.read_buf(&mut (&mut self.last).limit(most)).await? > 0)
+    }
+
+    /// The piece that came first, if there is any.
+    pub(super) fn take(&mut self) -> Option<BytesMut> {
+        let full = self.full.pop_front().map(|(piece, _)| piece);
+        full.or_else(|| (!self.last.is_empty()).then(|| std::mem::take(&mut self.last)))
+    }
+}
