@@ -9,6 +9,7 @@ use crate::ids::{GroupId, Index};
 use crate::kv::acl::Rights;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
@@ -52,7 +53,10 @@ impl Tracker {
     }
 
     fn broadcast(&mut self, keys: &[Bytes]) {
-        let others: BTreeSet<_> = keys.iter().filter(|key| !self.has_made(key)).collect();
+        let is_news = |key: &&Bytes| {
+            !self.has_made(key) && self.prefixes.iter().any(|prefix| key.starts_with(prefix))
+        };
+        let others: BTreeSet<_> = keys.iter().filter(is_news).collect();
         let sees = |key| self.limits.as_ref().is_none_or(|rights| rights.sees(key));
         for prefix in &self.prefixes {
             let keys = others.iter().filter(|key| key.starts_with(prefix) && sees(key));
@@ -80,6 +84,8 @@ struct Table {
     /// Readers of all keys together.
     items: usize,
     key_bytes: usize,
+    /// The key that had no room last. They go in turn: the first would be the same again and again.
+    evicted: Bytes,
     /// The last entry that was heard of: several replicas may tell of it.
     heard: BTreeMap<GroupId, Index>,
 }
@@ -113,6 +119,11 @@ impl Table {
                 client.tell(Some(vec![key.clone()]));
             }
         }
+    }
+
+    fn next_to_go(&self) -> Option<Bytes> {
+        let mut behind = self.readers.range::<Bytes, _>((Excluded(&self.evicted), Unbounded));
+        behind.next().or(self.readers.first_key_value()).map(|(key, _)| key.clone())
     }
 
     fn invalidate_all(&mut self) {
@@ -253,9 +264,10 @@ impl Trackers {
         let mut table = self.table();
         while (table.readers.len() > keys_max
             || table.key_bytes + table.items * READER_BYTES > bytes_max)
-            && let Some(key) = table.readers.keys().next().cloned()
+            && let Some(key) = table.next_to_go()
         {
             table.invalidate(&key, |_, _| false);
+            table.evicted = key;
         }
     }
 
@@ -307,6 +319,18 @@ mod tests {
         trackers.has_not_written(1, spared.iter());
         trackers.has_not_read(1, KEYS.iter());
         assert_eq!((told(), trackers.counts()), (1, [1, 0, 0, 0]));
+    }
+
+    #[test]
+    fn in_a_full_table_the_first_key_does_not_go_again_and_again() {
+        let (trackers, told) = reader();
+        let of_others = Vec::from_iter((0..100).map(|number| Bytes::from(format!("z{number}"))));
+        trackers.reads(2, of_others.iter());
+        for _ in 0..50 {
+            trackers.reads(1, KEYS.iter());
+            trackers.trim(100, usize::MAX);
+        }
+        assert_eq!(told(), 1);
     }
 
     #[test]
