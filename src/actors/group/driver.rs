@@ -73,6 +73,8 @@ pub struct Driver {
     /// The newest entry handed to the apply thread.
     handed_over: Index,
     next_due: Option<UnixMillis>,
+    /// The entry that was applied last has left keys whose time has come.
+    is_sweep_cut: bool,
     tidying: Tidying,
     /// The entry that will expire what is due, and when it was proposed.
     due_entry: Option<(Index, MonoMillis)>,
@@ -145,6 +147,7 @@ impl Driver {
             unsynced: VecDeque::new(),
             handed_over: applied.index,
             next_due: applied.next_due,
+            is_sweep_cut: false,
             tidying: Tidying::new(applied.has_litter),
             due_entry: None,
             ahead: 0,

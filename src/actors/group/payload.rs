@@ -37,10 +37,10 @@ impl PayloadKind {
 
     /// An entry that only moves replicated time on.
     #[must_use]
-    pub fn tick(self, time: UnixMillis) -> Bytes {
+    pub fn tick(self, time: UnixMillis, level: u32) -> Bytes {
         match self {
             Self::Keys => {
-                let mut builder = EntryBuilder::new(time);
+                let mut builder = EntryBuilder::new(time).of_level(level);
                 builder.push_tick();
                 builder.finish()
             }

@@ -35,12 +35,18 @@ impl Tidying {
         self.since = self.since.filter(|_| has_litter);
     }
 
-    /// Whether it is time for an entry. A disk that is low does not wait.
+    /// Whether one entry is to follow the other. A disk that is low does not wait.
+    pub(super) fn is_pressing(&self, now: MonoMillis, disk_low: bool) -> bool {
+        self.since.is_some_and(|since| disk_low || now.since(since) >= PACED_MILLIS)
+    }
+
+    /// Whether it is time for an entry.
     pub(super) fn is_due(&mut self, now: MonoMillis, disk_low: bool) -> bool {
-        self.has_litter
-            && (now.since(*self.since.get_or_insert(now)) >= PACED_MILLIS
-                || disk_low
-                || now.since(self.proposed_at) >= STEP_MILLIS)
+        if !self.has_litter {
+            return false;
+        }
+        self.since.get_or_insert(now);
+        self.is_pressing(now, disk_low) || now.since(self.proposed_at) >= STEP_MILLIS
     }
 
     /// An entry that moves time on was proposed, for whatever reason.

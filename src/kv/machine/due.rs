@@ -1,6 +1,6 @@
 //! Finds the due rows whose time has come, and the next deadline.
 //!
-//! Must always hold: what is remembered here only saves looking. A due row that was deleted is in the way for as
+//! Must always hold: what is remembered from one entry to the next only saves looking. A due row that was deleted is in the way for as
 //! long as the store keeps it, and every key that gets a later deadline leaves one.
 
 use super::fault::DamagedRow;
@@ -21,6 +21,8 @@ const GAPS_MAX: usize = 8;
 pub(super) struct Due {
     /// The deadline of the first due row, or earlier; `None` only if there is no due row.
     pub(super) next: Option<UnixMillis>,
+    /// So many more rows the present entry may remove when it ends.
+    pub(super) earned: usize,
     /// No due row is before this one.
     swept: Vec<u8>,
     /// Deadlines that no due row has, in order.

@@ -53,6 +53,7 @@ mod layout;
 mod leaving;
 mod ledger;
 mod libraries;
+mod lots;
 mod marks;
 mod meta;
 mod moves;

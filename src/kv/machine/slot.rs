@@ -311,6 +311,7 @@ impl Machine {
     pub(super) fn put_due(&mut self, rows: &mut impl Rows, due: UnixMillis, data_row: &[u8]) {
         let row = self.layout.due(due, data_row);
         self.due.put(due, &row);
+        self.due.earned += 1;
         rows.put(row, Bytes::new());
     }
 

@@ -12,11 +12,13 @@ use super::foresight::FORESEEN_COMMANDS;
 use super::layout::Layout;
 use super::ledger::MoveLedger;
 use super::libraries::Functions;
+use super::lots::Lots;
 use super::meta::Meta;
 use super::notes::Notes;
 use super::queue::Queue;
 use super::runaways::Runaways;
 use super::scripts::Scripts;
+use super::sweep::DUE_PER_TICK;
 use super::trees::{PER_ENTRY, PER_TICK, Trees};
 use super::watches::Watches;
 use crate::codec;
@@ -122,6 +124,8 @@ pub struct Machine {
     pub(super) notes: Notes,
     /// Of the script that runs, if its client wants one.
     pub(super) trace: RefCell<Option<Trace>>,
+    /// While a unit of reads is answered, during which nothing changes.
+    pub(super) lots: RefCell<Option<Lots>>,
     /// Collections that the present entry has changed.
     pub(super) desk: Desk,
     pub(super) due: Due,
@@ -223,6 +227,7 @@ impl Machine {
             bells: Bells::default(),
             notes: Notes::default(),
             trace: RefCell::default(),
+            lots: RefCell::default(),
             desk: Desk::default(),
             due: Due::default(),
             budget: Budget::default(),
@@ -278,7 +283,7 @@ impl Machine {
             self.runaways.begin();
             self.queue = Queue::default();
             self.watches.begin(self.meta.time, reader.level());
-            self.sweep(rows)?;
+            self.sweep_first(rows)?;
             self.tidy(rows, PER_ENTRY)?;
             self.sessions.expire(self.meta.time);
             let mut records = Vec::new();
@@ -292,8 +297,9 @@ impl Machine {
                     replies.extend(self.apply_record(rows, record?)?);
                 }
             }
+            self.clear_desk(rows);
+            self.sweep_last(rows)?;
         }
-        self.clear_desk(rows);
         self.keep_up(rows)?;
         self.meta.applied = index;
         self.budget = Budget::default();
@@ -313,7 +319,10 @@ impl Machine {
                 }
                 Some(reply)
             }
-            Record::Tick => self.tidy(rows, PER_TICK).map(|()| None)?,
+            Record::Tick => {
+                self.due.earned += DUE_PER_TICK;
+                self.tidy(rows, PER_TICK).map(|()| None)?
+            }
             Record::Move(record) => {
                 self.clear_desk(rows);
                 Some(Reply::encoded(&self.apply_move(rows, *record)?))
@@ -427,7 +436,10 @@ impl Machine {
         now: UnixMillis,
     ) -> Vec<Reply> {
         self.runaways.begin();
-        self.read_each(rows, commands, now)
+        self.lots.replace(Some(Lots::default()));
+        let replies = self.read_each(rows, commands, now);
+        self.lots.take();
+        replies
     }
 
     /// The same for reads that are part of an entry, or of a unit.

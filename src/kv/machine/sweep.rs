@@ -12,17 +12,33 @@ use crate::kv::keys::{Entry, Fields, Value};
 use crate::rows::Rows;
 use crate::time::UnixMillis;
 
-/// Due rows that one entry may remove.
+/// Due rows that an entry may remove when it begins.
 const DUE_PER_ENTRY: usize = 64;
-/// Fields of hashes that one entry may remove.
-const FIELDS_PER_ENTRY: u64 = 4_096;
+/// So many more when it ends, if it only moves time on. Reads wait for it.
+pub(super) const DUE_PER_TICK: usize = 256;
+/// From this feature level on; and one more for each that it has written.
+const KEEPING_UP_LEVEL: u32 = 16;
+/// Fields of hashes that may go with them, each time.
+const FIELDS_PER_SWEEP: u64 = 4_096;
 
 /// How long a collection that is still being copied outlives its deadline at least, milliseconds.
 const POSTPONED_MILLIS: u64 = 1_000;
 
 impl Machine {
-    /// Removes some of the keys whose time has come.
-    pub(super) fn sweep(&mut self, rows: &mut impl Rows) -> Result<(), DamagedRow> {
+    /// An entry begins.
+    pub(super) fn sweep_first(&mut self, rows: &mut impl Rows) -> Result<(), DamagedRow> {
+        self.due.earned = 0;
+        self.sweep(rows, DUE_PER_ENTRY)
+    }
+
+    /// It ends. Who writes keys that expire must not be faster than their removal.
+    pub(super) fn sweep_last(&mut self, rows: &mut impl Rows) -> Result<(), DamagedRow> {
+        let keeps_up = self.due.earned > 0 && self.budget.level() >= KEEPING_UP_LEVEL;
+        if keeps_up { self.sweep(rows, self.due.earned) } else { Ok(()) }
+    }
+
+    /// Removes keys whose time has come, so many at most.
+    fn sweep(&mut self, rows: &mut impl Rows, most: usize) -> Result<(), DamagedRow> {
         let time = self.meta.time;
         let time = match crate::controls::active(crate::controls::Control::ExpireByLocalClock) {
             true => crate::controls::wall(),
@@ -31,11 +47,11 @@ impl Machine {
         if self.due.next.is_none_or(|next| next > time) {
             return Ok(());
         }
-        let due = self.due.take(self.layout, rows, time, DUE_PER_ENTRY)?;
+        let due = self.due.take(self.layout, rows, time, most)?;
         if self.due.next.is_some_and(|next| next <= time) {
             self.notes.sweep_cut();
         }
-        let share = FIELDS_PER_ENTRY / due.len().max(1) as u64;
+        let share = (FIELDS_PER_SWEEP / due.len().max(1) as u64).max(1);
         due.iter().try_for_each(|row| self.sweep_row(rows, row, time, share))
     }
 

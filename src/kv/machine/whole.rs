@@ -1,4 +1,4 @@
-//! Commands that concern the whole group or a whole bucket: SCAN, RANDOMKEY, DBSIZE, FLUSHALL and
+//! Commands that concern the whole group or a whole bucket: SCAN, DBSIZE, FLUSHALL and
 //! CLUSTER's looks into a slot. Work is bounded by a page; counting looks at no row.
 
 use super::buckets::BucketState;
@@ -6,14 +6,12 @@ use super::fault::{Answer, DamagedRow, Fault};
 use super::layout::{data_hash, data_key, deadline_of, type_name};
 use super::marks::What;
 use super::state::Machine;
-use crate::chance::mixed;
 use crate::database::{self, DATABASES};
 use crate::effort::Cost;
 use crate::ids::Bucket;
 use crate::kv::answer::check_time;
 use crate::kv::command::ScanPage;
 use crate::kv::glob;
-use crate::kv::hash::HASH_BITS;
 use crate::kv::migration::Ranges;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::scan::{PAGE_BYTES_MAX, PAGE_KEYS_MAX, cursor, meant, pattern_in, split, told};
@@ -25,14 +23,10 @@ use std::ops::ControlFlow;
 
 /// Steps of a script for which a row is looked at.
 const ROW_STEPS: u64 = 20;
-/// Rows that RANDOMKEY looks at until one has not expired.
-const RANDOM_LOOKS_MAX: usize = 1_000;
-/// So many keys of other databases count as one of those.
-const OTHERS_PER_LOOK: usize = 100;
 /// From this feature level on a page passes over buckets that have keys of other databases only.
 const PASSING_LEVEL: u32 = 11;
 /// From this one on a pattern of database 0 names no other, and RANDOMKEY passes over keys of others.
-const APART_LEVEL: u32 = 14;
+pub(super) const APART_LEVEL: u32 = 14;
 
 impl Machine {
     /// Refuses what concerns all keys if other groups have some.
@@ -183,54 +177,6 @@ impl Machine {
             (from, from_hash) = (Bucket(bucket.0 + 1), 0);
         }
         Ok(scan_reply(0, keys))
-    }
-
-    pub(super) fn random_key(&self, rows: &impl Rows, database: u8, random: u64) -> Answer {
-        let total = self.db_sizes()[usize::from(database.min(DATABASES - 1))];
-        if total == 0 {
-            return Ok(Reply::Nil);
-        }
-        let mut rest = random % total;
-        let chosen = (0..BUCKETS).map(Bucket).position(|bucket| {
-            let keys = self.keys_of(bucket, database);
-            let here = rest < keys;
-            rest -= if here { 0 } else { keys };
-            here
-        });
-        let Some(chosen) = chosen else { return Ok(Reply::Nil) };
-        // Those that have no keys of other databases are passed over quickly.
-        self.effort.spend(Cost::Buckets(chosen / 8 + self.databases.count_buckets()));
-        // Mixed, so that the bucket does not give away the place within it. From there to its end, then
-        // from its start, then the other buckets in turn: what has expired is passed over.
-        let places = std::iter::once((chosen, mixed(random) >> (64 - HASH_BITS)))
-            .chain((chosen..usize::from(BUCKETS)).chain(0..chosen).map(|bucket| (bucket, 0)));
-        let (mut looks, mut found) = (0, None);
-        let states = self.buckets.states();
-        let is_apart = self.budget.level() >= APART_LEVEL;
-        let filled = |state: &BucketState| state.ownership.is_served() && state.keys > 0;
-        for (bucket, hash) in places.filter(|(bucket, _)| filled(&states[*bucket])) {
-            let name = Bucket(u16::try_from(bucket).expect("a bucket below 16,384"));
-            if is_apart && self.keys_of(name, database) == 0 {
-                continue;
-            }
-            self.walk(rows, (name, states[bucket]), hash, |_, key, live| {
-                let (home, key) = database::split(key);
-                looks += if home == database || !is_apart { OTHERS_PER_LOOK } else { 1 };
-                let is_one = home == database && live.is_some();
-                if is_one {
-                    found = Some(Reply::Bulk(Bytes::copy_from_slice(key)));
-                }
-                if is_one || looks >= RANDOM_LOOKS_MAX * OTHERS_PER_LOOK {
-                    ControlFlow::Break(())
-                } else {
-                    ControlFlow::Continue(())
-                }
-            })?;
-            if found.is_some() || looks >= RANDOM_LOOKS_MAX * OTHERS_PER_LOOK {
-                break;
-            }
-        }
-        Ok(found.unwrap_or(Reply::Nil))
     }
 
     pub(super) fn db_size(&self, database: u8) -> Answer {

@@ -39,7 +39,9 @@ impl GroupActor {
         if !effects.apply.is_empty() {
             self.count(&effects.apply);
             let items = effects.apply;
-            let awaited = self.seed.kind == PayloadKind::Config || items.iter().any(is_awaited);
+            let awaited = self.seed.kind == PayloadKind::Config
+                || items.iter().any(is_awaited)
+                || self.core.as_ref().is_some_and(|core| core.driver.is_behind());
             let work = ApplyCommand::Work { group, generation: self.generation, items };
             if awaited {
                 self.seed.apply.push(work);

@@ -146,6 +146,7 @@ impl Driver {
 
     pub(super) fn applied(&mut self, applied: Applied, now: MonoMillis) {
         self.next_due = applied.next_due;
+        self.is_sweep_cut = applied.next_due.is_some_and(|due| due <= applied.time);
         self.tidying.applied(applied.has_litter);
         self.clock.observe(applied.time, now);
         if self.due_entry.is_some_and(|(index, _)| index <= applied.index) {

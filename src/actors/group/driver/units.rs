@@ -101,10 +101,18 @@ impl Driver {
         }
         let stamped = self.clock.stamp(now.median, now.mono);
         let Some(time) = stamped.filter(|time| wants_entry(*time)) else { return };
-        if let Ok((index, _)) = self.raft.propose(self.kind.tick(time)) {
+        if let Ok((index, _)) = self.raft.propose(self.kind.tick(time, self.level)) {
             self.due_entry = Some((index, now.mono));
             self.tidying.proposed(now.mono);
         }
+    }
+
+    /// Whether that entry is to be applied at once, since the next one is to follow it. Else they come at the pace of
+    /// the clock's ticks: keys may expire every millisecond.
+    #[must_use]
+    pub fn is_behind(&self) -> bool {
+        self.due_entry
+            .is_some_and(|(_, at)| self.is_sweep_cut || self.tidying.is_pressing(at, self.disk_low))
     }
 
     /// Writes wait from now on, or go on. That this replica still leads, and so nobody else has written meanwhile, is

@@ -2,6 +2,7 @@ use super::{Replica, b, bulk, error, get, parsed, set, set_for, words};
 use crate::kv::scan::pattern_in;
 use crate::kv::{ClusterWide, Command, Reply, ScanPage, Words};
 use crate::limits::BUCKETS;
+use crate::time::UnixMillis;
 
 fn placed(mut command: Command, database: u8) -> Command {
     command.place_in(database);
@@ -137,4 +138,22 @@ fn a_small_database_is_scanned_without_the_keys_of_a_large_one() {
     let ranges = replica.rows.ranges.get();
     assert_eq!(keys(&replica, 1), Reply::Array(vec![bulk("small")]));
     assert_eq!(replica.rows.ranges.get() - ranges, 1);
+}
+
+#[test]
+fn draws_of_one_unit_are_those_that_each_would_be_alone() {
+    let mut replica = Replica::new();
+    for round in 0..2 {
+        for number in 0..200 {
+            replica.run(placed(set(&format!("{round}:{number}"), "v"), number % 3));
+        }
+        let draw = |random: u64| Command::RandomKeyOf {
+            database: (random / 50) as u8,
+            random: 7 * random,
+        };
+        let draws = Vec::from_iter((0..200).map(draw));
+        let together = replica.machine.read_all(&replica.rows, &draws, UnixMillis(replica.time));
+        assert_eq!(together, Vec::from_iter(draws.iter().map(|draw| replica.read(draw))));
+        assert!(together[..150].iter().all(|key| *key != Reply::Nil));
+    }
 }

@@ -1,11 +1,12 @@
 //! What a feature level changes, entries of the one before do not.
 
-use super::{Replica, b, bulk, error, get, parsed, set, words};
+use super::{Replica, START, b, bulk, error, get, parsed, set, set_for, words};
 use crate::database::stored;
 use crate::kv::functions::{FunctionCommand, Policy};
 use crate::kv::machine::budget::Budget;
-use crate::kv::{ClusterWide, Command, Reply, ScriptCommand, Words};
+use crate::kv::{ClusterWide, Command, EntryBuilder, Reply, ScriptCommand, Words};
 use crate::rdb;
+use crate::time::UnixMillis;
 use bytes::Bytes;
 
 #[test]
@@ -300,4 +301,41 @@ fn scripts_and_pops_answer_no_more_than_there_is_room_for() {
     let commands = vec![words("LPOP list"); 280];
     replica.run_at(13, &Command::Together { watched: Vec::new(), commands });
     assert_eq!(replica.run_at(13, &words("LLEN list")), Reply::Integer(7));
+}
+
+#[test]
+fn an_entry_removes_as_many_keys_that_are_due_as_it_sets_deadlines() {
+    let left = [15, 16].map(|level| {
+        let mut replica = Replica::new();
+        let apply = |replica: &mut Replica, round: u64, keys: u64| {
+            let mut entry = EntryBuilder::new(UnixMillis(START + round)).of_level(level);
+            (0..keys).for_each(|key| entry.push(&set_for(&format!("{round}:{key}"), "v", 1), None));
+            if keys == 0 {
+                entry.push_tick();
+            }
+            replica.apply(&entry.finish());
+            replica.machine.stats().keys
+        };
+        let mut left = Vec::from_iter((0..3).map(|round| apply(&mut replica, round, 1_000)));
+        left.push(apply(&mut replica, 3, 0));
+        left
+    });
+    assert_eq!(left, [[1_000, 1_936, 2_872, 2_808], [1_000, 1_000, 1_000, 680]]);
+}
+
+#[test]
+fn pending_entries_of_one_consumer_do_not_cost_the_names_of_all() {
+    let mut replica = Replica::new();
+    replica.run(words("XGROUP CREATE s g 0 MKSTREAM"));
+    (0..1_000)
+        .for_each(|name| drop(replica.run(words(&format!("XGROUP CREATECONSUMER s g {name}")))));
+    replica.run(words("XADD s 1 f v"));
+    replica.run(words("XREADGROUP GROUP g 7 STREAMS s >"));
+    for line in ["XPENDING s g - + 10 7", "XPENDING s g IDLE 1000 - + 10"] {
+        let [(before, all), (now, few)] = [15, 16].map(|level| {
+            replica.rows.gets.set(0);
+            (replica.run_at(level, &words(line)), replica.rows.gets.get())
+        });
+        assert!(before == now && 2 * few < all, "{line}: {few} rows, {all} before");
+    }
 }

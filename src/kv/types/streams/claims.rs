@@ -14,6 +14,8 @@ use bytes::Bytes;
 /// XAUTOCLAIM takes so many if the client does not say, and looks at so many for each.
 const CLAIMED: u64 = 100;
 const LOOKS_EACH: u64 = 10;
+/// From this feature level on XPENDING reads all consumers only if it has found an entry, and was not told whose.
+const FEW_NAMES_LEVEL: u32 = 16;
 
 fn no_group(key: &[u8], group: &[u8]) -> Fault {
     let [key, group] = [crate::database::split(key).1, group].map(String::from_utf8_lossy);
@@ -72,7 +74,11 @@ pub(super) fn xpending(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         },
         None => None,
     };
-    let (names, now, mut found) = (stream.names(group)?, ground.time().0, Gathered::new(ground));
+    let mut names = match of.zip(name) {
+        _ if ground.level() < FEW_NAMES_LEVEL => stream.names(group)?,
+        named => named.map(|(number, name)| (number, name.clone())).into_iter().collect(),
+    };
+    let (now, mut found) = (ground.time().0, Gathered::new(ground));
     if most > 0 {
         stream.each_pending(group, of, from, &mut |id, pending| {
             if id > to {
@@ -81,6 +87,9 @@ pub(super) fn xpending(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
             let waits = now.saturating_sub(pending.time);
             if waits.cast_signed() < idle {
                 return Ok(true);
+            }
+            if names.is_empty() {
+                names = stream.names(group)?;
             }
             let name = names.get(&pending.consumer).cloned().unwrap_or_default();
             let one = vec![shown(id), Reply::Bulk(name), count(waits), count(pending.deliveries)];
