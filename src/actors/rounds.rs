@@ -38,6 +38,8 @@ impl Round {
 
     /// Sends a client's message. Publishers that are faster than a link wait, and leave half of it to others.
     pub(crate) async fn publish(shared: &Arc<Shared>, news: News) -> Self {
+        // A pipeline of them is much work where many listen, and awaits nothing.
+        tokio::task::coop::consume_budget().await;
         let is_crowded = || shared.peers.crowded().iter().any(|it| !shared.health().is_lost(*it));
         let began = tokio::time::Instant::now();
         while is_crowded() && began.elapsed() < PORTS_PATIENCE {

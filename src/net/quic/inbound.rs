@@ -36,7 +36,7 @@ pub trait Inbound: Send + Sync + 'static {
     /// A connection to a peer stands; frames may be sent.
     fn connected(&self, peer: NodeId, hello: &Hello, version: u16);
 
-    /// Frames that arrived together.
+    /// Frames that arrived together; those of the control lane one by one.
     fn frames(&self, from: NodeId, lane: Lane, frames: Vec<Bytes>);
 
     /// A peer says that this node, or its disk, belongs to the cluster no more.

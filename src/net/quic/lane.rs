@@ -12,6 +12,11 @@ use bytes::Bytes;
 use quinn::{Connection, RecvStream, WriteError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+
+/// After so much work on control frames the other tasks of this thread have their turn. A window of them may be
+/// seconds of work, such as messages to thousands of listeners, and peers take a silent node for lost.
+const SLICE: Duration = Duration::from_millis(10);
 
 /// How a stream's task ended.
 #[derive(Debug)]
@@ -101,7 +106,7 @@ async fn receive(
     stats: &Stats,
 ) -> Result<LaneEnd, ReadFault> {
     let protocol = |text: &str| Ok(LaneEnd::Fault(CloseReason::new(CloseCode::Protocol, text)));
-    let mut lane: Option<Lane> = None;
+    let (mut lane, mut busy) = (None::<Lane>, Duration::ZERO);
     while stream.fill().await? {
         let mut frames = Vec::new();
         let mut bytes = 0;
@@ -140,7 +145,19 @@ async fn receive(
             stats.frames_received.add(frames.len() as u64);
             stats.bytes_received.add(bytes as u64);
             stats.deliveries.one();
-            inbound.frames(from, lane, frames);
+            if lane != Lane::Control {
+                inbound.frames(from, lane, frames);
+                continue;
+            }
+            for frame in frames {
+                let began = Instant::now();
+                inbound.frames(from, lane, vec![frame]);
+                busy += began.elapsed();
+                if busy >= SLICE {
+                    busy = Duration::ZERO;
+                    tokio::task::yield_now().await;
+                }
+            }
         }
     }
     protocol("a lane was ended")

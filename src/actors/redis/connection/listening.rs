@@ -226,6 +226,8 @@ impl Connection {
             } else if let Some(items) = self.message(heard) {
                 output.push(&items, self.caller.version).await?;
             }
+            // The node's actors wait on this thread behind all who listen.
+            tokio::task::coop::consume_budget().await;
         }
         Ok(())
     }
