@@ -17,11 +17,15 @@ const PIECE_BYTES: usize = 64 * 1024;
 
 /// What the connections of a node may read ahead.
 #[derive(Clone, Debug)]
-pub(super) struct AheadRoom(Arc<Semaphore>);
+pub(super) struct AheadRoom {
+    pieces: usize,
+    free: Arc<Semaphore>,
+}
 
 impl AheadRoom {
     pub(super) fn new(bytes: usize) -> Self {
-        Self(Arc::new(Semaphore::new(bytes / PIECE_BYTES)))
+        let pieces = bytes / PIECE_BYTES;
+        Self { pieces, free: Arc::new(Semaphore::new(pieces)) }
     }
 }
 
@@ -46,10 +50,15 @@ impl Ahead {
         self.last.len() == PIECE_BYTES
     }
 
+    /// Whether it has more than half of the room.
+    pub(super) fn has_most(&self) -> bool {
+        2 * self.full.len() > self.room.pieces
+    }
+
     /// Reads some more, once there is room; `false` if no more will come. Nothing is lost if it is not awaited.
     pub(super) async fn read(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<bool> {
         if self.needs_room() {
-            let room = self.room.0.clone().acquire_owned().await.expect("it is never closed");
+            let room = self.room.free.clone().acquire_owned().await.expect("it is never closed");
             let full = std::mem::replace(&mut self.last, BytesMut::with_capacity(PIECE_BYTES));
             self.full.push_back((full, room));
         }

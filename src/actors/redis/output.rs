@@ -28,6 +28,8 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const LINGER: Duration = Duration::from_millis(500);
 /// When a client has taken nothing for so long, it may be sending still: then that is read.
 const STUCK: Duration = Duration::from_millis(20);
+/// How long one may take nothing that has most of the room for that, and needs more: others wait for it.
+const OVERFULL: Duration = Duration::from_secs(2);
 /// So much of what a client sends behind a command that waits is read, bytes.
 const WAITING_BYTES_MAX: usize = 1024 * 1024;
 
@@ -155,13 +157,15 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
         });
         let mut may_send = true;
         let why = loop {
+            let patience =
+                if ahead.needs_room() && ahead.has_most() { OVERFULL } else { *patience };
             tokio::select! {
                 biased;
                 written = put(&mut to, gathered) => return written,
                 () = entry.killed() => return Err(io::ErrorKind::ConnectionAborted.into()),
                 () = &mut crowded, if is_large => break "others wait for its room",
                 read = ahead.read(&mut from), if may_send => may_send = read?,
-                () = sleep(*patience) => break match ahead.needs_room() {
+                () = sleep(patience) => break match ahead.needs_room() {
                     true => "its pipeline is longer than there is room for: send it in parts, or \
                              give the node more memory",
                     false => "it has been silent for too long",
@@ -320,7 +324,6 @@ mod tests {
             // As TLS does, it keeps the end of a reply back.
             let mut ours = tokio::io::BufStream::with_capacity(1, 4096, &mut ours);
             let mut output = Output::new(&mut ours, entry(&registry), registry.clone());
-            output.patience = if fits { PATIENCE } else { 10 * STUCK };
             output.line(&[b'x'; 2048]);
             assert_eq!(output.write().await.is_ok(), fits);
             assert!(output.ahead.bytes() < AHEAD_BYTES + GATHERED_BYTES);

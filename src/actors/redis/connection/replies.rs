@@ -14,6 +14,9 @@ use bytes::Bytes;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+/// Replies to a pipeline leave together, unless its turns take longer: clients that hear nothing send it again.
+const SILENT_MAX: Duration = Duration::from_millis(100);
+
 impl Connection {
     /// Sends off what the turn has gathered, brings the client the replies, and begins another turn.
     pub(super) async fn flush<S: AsyncRead + AsyncWrite + Unpin>(
@@ -91,7 +94,7 @@ impl Connection {
             self.value_size.seen(largest);
             self.caller.port.registry.sizes.seen(largest);
         }
-        if self.answers.is_holding() {
+        if self.answers.is_holding() || batch.start - batch.arrived > SILENT_MAX {
             output.write().await?;
             self.answers.answered();
         }
