@@ -1,10 +1,10 @@
 //! Finds the due rows whose time has come, and the next deadline.
 //!
-//! Must always hold: what is remembered from one entry to the next only saves looking. A due row that was deleted is in the way for as
-//! long as the store keeps it, and every key that gets a later deadline leaves one.
+//! Must always hold: what is remembered from one entry to the next only saves looking. A due row that
+//! was deleted is in the way for as long as the store keeps it, and every key that gets a later deadline leaves one.
 
 use super::fault::DamagedRow;
-use super::layout::{Layout, due_deadline};
+use super::layout::{Layout, due_deadline, earlier};
 use crate::rows::Rows;
 use crate::time::UnixMillis;
 use std::ops::Range;
@@ -38,7 +38,7 @@ impl Due {
 
     /// This due row is written.
     pub(super) fn put(&mut self, deadline: UnixMillis, row: &[u8]) {
-        self.next = Some(self.next.map_or(deadline, |next| next.min(deadline)));
+        self.next = earlier(self.next, Some(deadline));
         if row < self.swept.as_slice() {
             self.swept = row.to_vec();
         }
