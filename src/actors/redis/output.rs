@@ -1,4 +1,5 @@
-//! A connection's way out: replies gather here and leave in large writes.
+//! A connection's way out: replies gather here and leave in large writes. It has the stream, so what the client
+//! sends is read here too, and meanwhile kept [ahead](super::ahead).
 //!
 //! What must always hold: no more than [`GATHERED_BYTES`] and one reply wait for the client, who may be
 //! slow, and a client that neither takes nor sends anything for [`PATIENCE`] is let go.
