@@ -13,6 +13,7 @@ mod join;
 mod memory;
 mod meter;
 mod past;
+mod ports;
 mod readiness;
 mod recover;
 mod roundabout;
@@ -23,7 +24,9 @@ mod start;
 mod stop;
 mod storage;
 mod systemd;
+mod threads;
 mod web;
+mod workers;
 
 pub use host::Host;
 pub use memory::memory_limit;

@@ -3,60 +3,54 @@
 use super::address;
 use super::admin::{Admin, serve_routed};
 use super::birth::Birthplace;
-use super::certificates::{Renewal, acceptor};
+use super::certificates::Renewal;
 use super::elastic;
 use super::host::Host;
-use super::inbound::{NodeInbound, watch_gone};
+use super::inbound::NodeInbound;
 use super::join::join;
 use super::memory::memory_limit;
 use super::meter::Meter;
+use super::ports;
 use super::readiness;
 use super::scheduling;
 use super::settings::{LogFilter, NodeSettings};
 use super::stop;
 use super::storage::Storage;
 use super::systemd::Systemd;
+use super::threads::Threads;
 use super::web::Web;
-use crate::actors::apply::{Applier, ApplyCommand, ApplyInboxes, ApplyThread};
+use super::workers::Workers;
 use crate::actors::gc::{GcSeed, GcWorker};
 use crate::actors::liveness::{Warden, WardenSeed};
 use crate::actors::metrics;
 use crate::actors::old_disk;
 use crate::actors::poller::{Poller, PollerSeed};
 use crate::actors::process::Descriptors;
-use crate::actors::redis::{Port, PortKind, PortSettings, Registry, bind};
+use crate::actors::redis::Registry;
 use crate::actors::router::Router;
 use crate::actors::shared::Shared;
-use crate::actors::supervision::guarded;
-use crate::actors::threads::{LogHandle, NodeLogEvents, NodeSink, NodeStateEvents};
 use crate::age::Ages;
 use crate::budgets::{Budgets, MEMORY_MIN};
 use crate::ids::BootId;
 use crate::limits;
 use crate::net::http::Readiness;
-use crate::net::message::Answer;
 use crate::net::quic::{Endpoint, Node, NodeSecret, Options};
 use crate::net::tls::{Identity, Role};
-use crate::rows::RowGeneration;
 use crate::shard::NodeInfo;
 use crate::store::home::Home;
-use crate::store::state::{Overlay, OverlayRoom, StateThread};
-use crate::store::wal::LogThread;
-use actix_rt::{Arbiter, System};
+use actix_rt::System;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::Duration;
-use tokio::signal::unix::{SignalKind, signal};
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{broadcast, mpsc, watch};
+use tokio::task::JoinHandle;
 
 /// Questions of admins that wait for a router.
 const QUESTIONS_MAX: usize = 1024;
 /// How long a stopping node waits for its peers to hear of it.
 const FAREWELL: Duration = Duration::from_millis(500);
-/// So many threads apply entries of data groups, also where there are few processors: a long script of one
-/// group then does not hold up all others.
-const APPLY_THREADS_MIN: u16 = 2;
 
 /// Why a node does not run (any more).
 #[derive(Debug, thiserror::Error)]
@@ -83,8 +77,8 @@ pub fn run(settings: NodeSettings, log_filter: Box<dyn LogFilter>) -> Result<(),
     let identity =
         Identity::load(&settings.certs_dir, Role::Node(settings.node)).map_err(trouble)?;
     let storage = Storage::open(&home, &settings, descriptors, &budgets).map_err(StartError)?;
-    let serving =
-        serve(settings, home, identity, storage, (page, log_filter), descriptors, budgets);
+    let found = Found { home, identity, storage, descriptors, budgets };
+    let serving = async { start(settings, found, page, log_filter).await?.serve().await };
     // As a task: what `block_on` is given is polled whenever any task is (tokio's `LocalSet::run_until`).
     let served = System::with_tokio_rt(scheduling::runtime)
         .block_on(async { actix_rt::spawn(serving).await });
@@ -108,110 +102,61 @@ fn budgets(given: Option<u64>) -> Budgets {
     Budgets::of(memory)
 }
 
-#[expect(clippy::too_many_lines, reason = "one step after the other, each once")]
-async fn serve(
-    settings: NodeSettings,
+/// What a node has before anything runs.
+struct Found {
     home: Home,
     identity: Identity,
     storage: Storage,
-    (page, log_filter): (metrics::Page, Box<dyn LogFilter>),
     descriptors: Descriptors,
     budgets: Budgets,
-) -> Result<(), StartError> {
+}
+
+/// A node that is up.
+struct Running {
+    host: Arc<Host>,
+    router: Router,
+    workers: Workers,
+    threads: Threads,
+    readiness: Arc<dyn Fn() -> Readiness + Send + Sync>,
+    /// Of a helper node: what chooses its work.
+    helping: Option<JoinHandle<()>>,
+    /// [`NodeSettings::notice`].
+    notice: Option<Duration>,
+    shutdown: watch::Sender<bool>,
+    fatalities: mpsc::UnboundedReceiver<String>,
+}
+
+#[expect(clippy::too_many_lines, reason = "one step after the other, each once")]
+async fn start(
+    settings: NodeSettings,
+    Found { home, identity, mut storage, descriptors, budgets }: Found,
+    page: metrics::Page,
+    log_filter: Box<dyn LogFilter>,
+) -> Result<Running, StartError> {
     // From here on it does not end the node.
-    let quic_hangup = signal(SignalKind::hangup()).map_err(trouble)?;
+    let hangup = signal(SignalKind::hangup()).map_err(trouble)?;
     let node = settings.node;
-    let mut random = [0; 16];
-    getrandom::fill(&mut random).map_err(trouble)?;
-    let number = u128::from_le_bytes(random);
-    let boot = BootId(u64::try_from(number >> 64).expect("sixty-four bits"));
-    let client = u64::try_from(number & u128::from(u64::MAX)).expect("sixty-four bits");
-
-    match (home.promises_leases(), settings.lease_reads) {
-        (false, true) => home.set_promises_leases(true).map_err(trouble)?,
-        (true, false) => {
-            // Leaders may rely on what replicas here promised just before. From here on nobody does.
-            tokio::time::sleep(limits::TICK * limits::ELECTION_TICKS).await;
-            home.set_promises_leases(false).map_err(trouble)?;
-        }
-        (true, true) | (false, false) => {}
-    }
-
-    // Threads.
-    let mut shared = Shared::new(node);
-    shared.budgets = budgets;
-    shared.disk.packs = storage.packs;
-    let shared = Arc::new(shared);
-    shared.requests.on_leases.store(settings.lease_reads, Relaxed);
-    shared.disk.unsure.store(storage.unsure, Relaxed);
-    let mut boots = home.boots();
-    boots.begins(boot, storage.found);
-    home.remember_boots(&boots).map_err(trouble)?;
-    let own = (node, home.identity().incarnation);
-    *shared.ages() = Ages::new(own, boots, storage.log.synced(), home.ages());
-    shared.transfers.set_rate(settings.snapshot_bytes_per_second);
-    let (fatal, mut fatalities) = mpsc::unbounded_channel();
-    let (tables, newest_table) = watch::channel(None);
-    let apply = ApplyInboxes::new(settings.workers.max(APPLY_THREADS_MIN));
-    let state_events = NodeStateEvents::new(apply.clone(), fatal.clone());
-    let state_thread =
-        StateThread::spawn(storage.state.clone(), Box::new(state_events)).map_err(trouble)?;
-    let room = Arc::new(OverlayRoom::new(budgets.overlay, budgets.row_cache));
-    let mut apply_threads = Vec::new();
-    for (id, inbox) in apply.all() {
-        let (state, tables) = (state_thread.handle(), tables.clone());
-        let sink = NodeSink::new(shared.clone(), state, tables, fatal.clone());
-        let overlay = Overlay::one_of(id, storage.state.clone(), room.clone());
-        let applier = Applier::new(overlay, storage.live.clone(), sink);
-        apply_threads.push(ApplyThread::spawn(applier, inbox.clone()).map_err(trouble)?);
-    }
-    let dead = storage.dead;
-    for group in dead.iter().copied() {
-        // The rows of what died here go, also if the process ended before they did.
-        let (newest_rows, reply) = (RowGeneration(0), Box::new(drop));
-        apply.of(group).push(ApplyCommand::Reset { group, newest_rows, reply });
-    }
-    let log_events = NodeLogEvents::new(shared.clone(), fatal.clone());
-    let log_thread = LogThread::spawn(storage.log, Box::new(log_events)).map_err(trouble)?;
-    let log = LogHandle::new(log_thread.handle());
+    let boot = BootId(getrandom::u64().map_err(trouble)?);
+    settle_leases(&home, settings.lease_reads).await?;
+    let shared = share(&settings, &home, &storage, budgets, boot)?;
+    let began = storage.living.union(&storage.dead).copied().collect();
+    let living = std::mem::take(&mut storage.living);
+    let (fatal, fatalities) = mpsc::unbounded_channel();
+    let threads = Threads::start(&shared, storage, settings.workers, &fatal).map_err(trouble)?;
 
     // Ports. All are bound before anything is promised.
-    let (shutdown, mut stopping) = watch::channel(false);
-    let tls = settings.redis_tls.clone().map(|files| acceptor("the Redis ports", files));
-    let tls = tls.transpose().map_err(trouble)?;
-    let port_settings =
-        PortSettings { password: settings.password.clone(), tls, shutdown: shutdown.clone() };
-    let [quic_address, plain_address, cluster_address, _] = settings.listen;
-    let registry = Arc::new(Registry::new(descriptors.clients.min(budgets.clients), &budgets));
-    let cannot = |what: &str, address, error| {
-        StartError(format!("cannot listen for {what} on {address}: {error}"))
-    };
-    let plain = bind(plain_address, PortKind::Plain, port_settings.clone(), registry.clone())
-        .map_err(|error| cannot("Redis", plain_address, error))?;
-    let bind_cluster = |address| {
-        bind(address, PortKind::Cluster, port_settings.clone(), registry.clone())
-            .map_err(|error| cannot("Redis (cluster port)", address, error))
-    };
-    let mut ports = vec![plain, bind_cluster(cluster_address)?];
-    if let Some(published) = settings.published.clone() {
-        let port = bind_cluster(published.listen)?;
-        ports.push(port.published_at(published.addresses.into()));
-    }
+    let (shutdown, _) = watch::channel(false);
+    let registry = Registry::new(descriptors.clients.min(budgets.clients), &budgets);
+    let ports = ports::bind_all(&settings, registry, &shutdown).map_err(StartError)?;
     let readiness = readiness(shared.clone(), &home, &settings);
 
     // The node among nodes.
-    let [quic, redis, cluster_port, http_announced] = settings.announce.clone();
-    let info = NodeInfo {
-        incarnation: home.identity().incarnation,
-        quic,
-        redis,
-        cluster_port,
-        http: http_announced,
-        zone: settings.zone.clone(),
-    };
+    let (incarnation, secret) = (home.identity().incarnation, NodeSecret(home.identity().secret));
+    let this = Node { cluster: home.cluster(), incarnation, boot, secret };
+    let ([quic, redis, cluster_port, http], zone) =
+        (settings.announce.clone(), settings.zone.clone());
+    let info = NodeInfo { incarnation, quic, redis, cluster_port, http, zone };
     let (plan, table) = (home.plan().cloned(), home.table().cloned().map(Arc::new));
-    let of_cluster = home.cluster();
-    let secret = NodeSecret(home.identity().secret);
     let dir = home.dir().to_owned();
     let home = Arc::new(Mutex::new(home));
     let birthplace = Arc::new(Birthplace {
@@ -219,7 +164,7 @@ async fn serve(
         home: home.clone(),
         info: info.clone(),
         founders: settings.cluster.keys().copied().collect(),
-        log: log.clone(),
+        log: threads.log.clone(),
         host: OnceLock::new(),
         poller: OnceLock::new(),
         heard: Mutex::new(BTreeMap::new()),
@@ -246,81 +191,39 @@ async fn serve(
         gone: gone.clone(),
         served: metrics::served(),
     });
-    let this = Node { cluster: of_cluster, incarnation: info.incarnation, boot, secret };
     let options = Options {
         connection_window: u32::try_from(budgets.window).unwrap_or(u32::MAX),
         send_window: budgets.window as u64,
         ..Options::default()
     };
-    let endpoint = Endpoint::bind(quic_address, &identity.borrow(), this, options, inbound.clone())
-        .map_err(trouble)?;
-
-    // Workers: this thread is the first.
-    let others: Vec<Arbiter> =
-        (1..settings.workers).map(|_| Arbiter::with_tokio_rt(scheduling::runtime)).collect();
-    let mut arbiters = vec![Arbiter::current()];
-    arbiters.extend(others.iter().map(Arbiter::handle));
-    let mut inboxes = Vec::new();
-    let mut waiting = Vec::new();
-    for _ in &arbiters {
-        let (inbox, answers) = mpsc::unbounded_channel();
-        inboxes.push(inbox);
-        waiting.push(answers);
-    }
-    shared.set_workers(inboxes);
+    let endpoint =
+        Endpoint::bind(settings.listen[0], &identity.borrow(), this, options, inbound.clone());
+    let endpoint = endpoint.map_err(trouble)?;
+    let mut workers = Workers::new(&shared, settings.workers);
     let host = Arc::new(Host {
         shared: shared.clone(),
         endpoint: Arc::new(Mutex::new(Some(endpoint))),
         given: settings.cluster.clone(),
-        log,
-        apply: apply.clone(),
-        arbiters: arbiters.clone(),
-        incarnation: info.incarnation,
+        log: threads.log.clone(),
+        apply: threads.apply.clone(),
+        arbiters: workers.arbiters(),
+        incarnation,
         home: home.clone(),
-        began: Mutex::new(Arc::new(storage.living.union(&dead).copied().collect())),
-        living: Mutex::new(storage.living),
+        began: Mutex::new(Arc::new(began)),
+        living: Mutex::new(living),
     });
     for (peer, address) in &settings.cluster {
         host.reach(*peer, address);
     }
     let _ = birthplace.host.set(host.clone());
-    let (certs, renewed) = (settings.certs_dir.clone(), host.clone());
-    let renewal = Renewal {
-        whose: "the QUIC port",
-        current: identity.borrow().clone(),
-        load: move || Identity::load(&certs, Role::Node(node)).map_err(|error| error.to_string()),
-        serve: move |new: &Identity| {
-            let renewed = renewed.renew(new).map_err(|error| error.to_string());
-            renewed.map(|()| drop(identities.send_replace(new.clone())))
-        },
-    };
-    actix_rt::spawn(renewal.follow(quic_hangup));
+    keep_renewed(&settings, host.clone(), identities, hangup);
 
-    let mut waiting = waiting.into_iter();
-    let router = Router::new(shared.clone(), 0, client);
-    worker(router.clone(), waiting.next().expect("one for each worker"), &gone);
-    for (index, arbiter) in (1..).zip(&arbiters[1..]) {
-        let answers = waiting.next().expect("one for each worker");
-        let (shared, gone) = (shared.clone(), gone.clone());
-        let ports: Vec<_> = ports.iter().map(Port::share).collect();
-        arbiter.spawn_fn(move || {
-            let router = Router::new(shared, index, client.wrapping_add(index.into()));
-            worker(router.clone(), answers, &gone);
-            for port in ports.into_iter().flatten() {
-                actix_rt::spawn(port.serve(router.clone()));
-            }
-        });
-    }
+    // Actors.
+    let router = workers.route(&shared, getrandom::u64().map_err(trouble)?, &ports, &gone);
     actix_rt::spawn(old_disk::remember(shared.clone(), home.clone()));
-    let seed = PollerSeed {
-        shared: shared.clone(),
-        host: host.clone(),
-        tables: newest_table,
-        plan,
-        table,
-        info,
-    };
-    Warden::start_here(WardenSeed { shared: shared.clone(), log: host.log.clone(), boot });
+    Warden::start_here(WardenSeed { shared: shared.clone(), log: threads.log.clone(), boot });
+    let tables = threads.tables.clone();
+    let seed = PollerSeed { shared: shared.clone(), host: host.clone(), tables, plan, table, info };
     let poller = Poller::start_here(seed, router.clone());
     let _ = birthplace.poller.set(poller.clone());
     let _ = inbound.poller.set(poller);
@@ -328,90 +231,132 @@ async fn serve(
     let given = peers.map(|(_, address)| address.clone()).collect();
     actix_rt::spawn(address::tell(birthplace.clone(), identity.clone(), given));
     if !settings.join.is_empty() {
-        actix_rt::spawn(join(birthplace.clone(), identity, settings.join, fatal));
+        actix_rt::spawn(join(birthplace, identity, settings.join, fatal));
     }
     GcWorker::start_here(GcSeed {
         shared: shared.clone(),
-        apply,
-        state: state_thread.handle(),
-        live: storage.live,
+        apply: threads.apply.clone(),
+        state: threads.state.handle(),
+        live: threads.live.clone(),
         home,
         dir,
     });
     let (questions, asked) = mpsc::channel(QUESTIONS_MAX);
     let _ = admin.routed.set(questions);
-    actix_rt::spawn(serve_routed(asked, router.clone(), shared.clone()));
+    actix_rt::spawn(serve_routed(asked, router.clone(), shared));
     for port in ports {
         actix_rt::spawn(port.serve(router.clone()));
     }
     let help = || actix_rt::spawn(elastic::help(admin, router.clone(), web.board.clone()));
-    let helping = settings.helper.then(help);
+    let (helping, notice) = (settings.helper.then(help), settings.notice);
     web.serve(&shutdown);
     let [quic, redis, cluster, http] = &settings.announce;
     tracing::info!(%node, quic, redis, cluster, http, dir = %settings.data_dir.display(), "node is up");
-
-    // Until somebody says stop.
-    let mut terminate = signal(SignalKind::terminate()).map_err(trouble)?;
-    let systemd = Systemd::find().map_err(|error| trouble(format!("NOTIFY_SOCKET: {error}")))?;
-    if let Some(systemd) = systemd.clone() {
-        actix_rt::spawn(systemd.report(readiness));
-    }
-    let ended = tokio::select! {
-        _ = terminate.recv() => Ok("SIGTERM"),
-        _ = tokio::signal::ctrl_c() => Ok("SIGINT"),
-        _ = stopping.wait_for(|stop| *stop) => Ok("SHUTDOWN"),
-        fatality = fatalities.recv() => Err(fatality.unwrap_or_default()),
-    };
-    let is_notice = ended == Ok("SIGTERM");
-    match ended {
-        Ok(why) => tracing::info!("stopping: {why}"),
-        Err(fatality) => {
-            // The disk cannot be trusted any more: nothing is flushed, nothing more is promised.
-            tracing::error!("{fatality}; the node stops. Its peers go on without it");
-            return Err(StartError(fatality));
-        }
-    }
-    if let Some(systemd) = systemd {
-        systemd.stopping();
-    }
-    if let Some(helping) = helping {
-        helping.abort();
-    }
-    if let (Some(notice), true) = (settings.notice, is_notice) {
-        elastic::leave(&shared, &router, notice).await;
-    }
-    stop::stop(&shared).await;
-    shutdown.send_replace(true);
-    let endpoint = host.endpoint.lock().unwrap_or_else(std::sync::PoisonError::into_inner).take();
-    if let Some(endpoint) = endpoint {
-        endpoint.close(FAREWELL).await;
-    }
-    // From here on no actor runs: this thread is theirs.
-    for arbiter in others {
-        arbiter.stop();
-    }
-    apply_threads.into_iter().for_each(ApplyThread::stop);
-    log_thread.stop();
-    state_thread.stop();
-    tracing::info!("stopped");
-    Ok(())
+    Ok(Running { host, router, workers, threads, readiness, helping, notice, shutdown, fatalities })
 }
 
-/// What runs on every worker thread besides its actors and connections.
-fn worker(
-    router: Router,
-    mut answers: mpsc::UnboundedReceiver<Vec<Answer>>,
-    gone: &broadcast::Sender<crate::ids::NodeId>,
-) {
-    actix_rt::spawn(watch_gone(gone.subscribe(), router.clone()));
-    actix_rt::spawn(async move {
-        while let Some(batch) = answers.recv().await {
-            // A panic over one answer must not keep all later ones from their askers.
-            if let Err(panicked) = guarded(|| router.answered(batch)) {
-                tracing::error!("answers were lost in a panic: {}", panicked.0);
-            }
+impl Running {
+    /// Until somebody says stop.
+    async fn serve(mut self) -> Result<(), StartError> {
+        let mut terminate = signal(SignalKind::terminate()).map_err(trouble)?;
+        let systemd =
+            Systemd::find().map_err(|error| trouble(format!("NOTIFY_SOCKET: {error}")))?;
+        if let Some(systemd) = systemd.clone() {
+            actix_rt::spawn(systemd.report(self.readiness.clone()));
         }
-    });
+        let mut stopping = self.shutdown.subscribe();
+        let why = tokio::select! {
+            _ = terminate.recv() => "SIGTERM",
+            _ = tokio::signal::ctrl_c() => "SIGINT",
+            _ = stopping.wait_for(|stop| *stop) => "SHUTDOWN",
+            fatality = self.fatalities.recv() => {
+                // The disk cannot be trusted any more: nothing is flushed, nothing more is promised.
+                let fatality = fatality.unwrap_or_default();
+                tracing::error!("{fatality}; the node stops. Its peers go on without it");
+                return Err(StartError(fatality));
+            }
+        };
+        tracing::info!("stopping: {why}");
+        if let Some(systemd) = systemd {
+            systemd.stopping();
+        }
+        self.stop(why == "SIGTERM").await;
+        tracing::info!("stopped");
+        Ok(())
+    }
+
+    async fn stop(self, is_notice: bool) {
+        if let Some(helping) = self.helping {
+            helping.abort();
+        }
+        if let Some(notice) = self.notice.filter(|_| is_notice) {
+            elastic::leave(&self.host.shared, &self.router, notice).await;
+        }
+        stop::stop(&self.host.shared).await;
+        self.shutdown.send_replace(true);
+        let endpoint = self.host.endpoint.lock().unwrap_or_else(PoisonError::into_inner).take();
+        if let Some(endpoint) = endpoint {
+            endpoint.close(FAREWELL).await;
+        }
+        // From here on no actor runs: this thread is theirs.
+        self.workers.stop();
+        self.threads.stop();
+    }
+}
+
+/// Notes on the disk whether replicas here promise leases.
+async fn settle_leases(home: &Home, are_on: bool) -> Result<(), StartError> {
+    if home.promises_leases() == are_on {
+        return Ok(());
+    }
+    if !are_on {
+        // Leaders may rely on what replicas here promised just before. From here on nobody does.
+        tokio::time::sleep(limits::TICK * limits::ELECTION_TICKS).await;
+    }
+    home.set_promises_leases(are_on).map_err(trouble)
+}
+
+/// What all threads know, with this start among those that the disk remembers.
+fn share(
+    settings: &NodeSettings,
+    home: &Home,
+    storage: &Storage,
+    budgets: Budgets,
+    boot: BootId,
+) -> Result<Arc<Shared>, StartError> {
+    let mut shared = Shared::new(settings.node);
+    shared.budgets = budgets;
+    shared.disk.packs = storage.packs.clone();
+    shared.disk.unsure.store(storage.unsure, Relaxed);
+    shared.requests.on_leases.store(settings.lease_reads, Relaxed);
+    shared.transfers.set_rate(settings.snapshot_bytes_per_second);
+    let mut boots = home.boots();
+    boots.begins(boot, storage.found);
+    home.remember_boots(&boots).map_err(trouble)?;
+    let own = (settings.node, home.identity().incarnation);
+    *shared.ages() = Ages::new(own, boots, storage.log.synced(), home.ages());
+    Ok(Arc::new(shared))
+}
+
+/// Takes the node's certificates into use whenever there are new ones.
+fn keep_renewed(
+    settings: &NodeSettings,
+    host: Arc<Host>,
+    identities: watch::Sender<Identity>,
+    hangup: Signal,
+) {
+    let (certs, role) = (settings.certs_dir.clone(), Role::Node(settings.node));
+    let current = identities.borrow().clone();
+    let renewal = Renewal {
+        whose: "the QUIC port",
+        current,
+        load: move || Identity::load(&certs, role).map_err(|error| error.to_string()),
+        serve: move |new: &Identity| {
+            let renewed = host.renew(new).map_err(|error| error.to_string());
+            renewed.map(|()| drop(identities.send_replace(new.clone())))
+        },
+    };
+    actix_rt::spawn(renewal.follow(hangup));
 }
 
 fn readiness(
