@@ -1,5 +1,7 @@
 //! Endpoints on the loopback: who gets in, what is delivered, what is bounded, what happens after a kill.
 
+mod asking;
+mod lives;
 mod raw;
 
 use super::*;
@@ -366,91 +368,6 @@ async fn a_node_that_breaks_the_rules_of_lanes_is_disconnected_and_comes_back() 
     pair.assert_unharmed().await;
 }
 
-#[tokio::test]
-async fn requests_are_answered_by_one_frame_or_many() {
-    let ca = Authority::new();
-    let sink = Sink::keeping();
-    let endpoint = bind(&ca.node(7), &sink);
-    let target = address(&endpoint);
-    let admin = Client::new(target.clone(), &ca.identity(Role::Admin), None, None).unwrap();
-    assert_eq!(admin.request("who", SOON).await.unwrap(), "admin: who");
-    assert_eq!(admin.connect(SOON).await, Ok(NodeId(7)));
-
-    let client =
-        Client::new(target.clone(), &ca.identity(Role::Client), Some(NodeId(7)), None).unwrap();
-    let mut answers = client.ask("many 1000", SOON).await.unwrap();
-    let mut count = 0;
-    while let Some(frame) = answers.next().await.unwrap() {
-        assert_eq!(frame, count.to_string());
-        count += 1;
-    }
-    assert_eq!(count, 1000);
-    let large = Bytes::from(vec![b'x'; 9_000_000]);
-    assert_eq!(client.request(large, SOON).await.unwrap().len(), 9_000_008);
-    let silence = client.request("silence", SOON).await.unwrap_err();
-    assert!(silence.outcome_unknown(), "{silence}");
-    let many = (0..300).map(|_| client.request("who", SOON));
-    for answer in futures(many).await {
-        assert_eq!(answer.unwrap(), "client: who");
-    }
-
-    // A node may ask as well; the wrong node is noticed before anything is sent.
-    let as_node = Client::new(target.clone(), &ca.node(3), None, None).unwrap();
-    assert_eq!(as_node.request("who", SOON).await.unwrap(), "node 3: who");
-    let requests = endpoint.stats().requests.get();
-    let misled =
-        Client::new(target.clone(), &ca.identity(Role::Client), Some(NodeId(8)), None).unwrap();
-    let error = misled.request("who", SOON).await.unwrap_err();
-    assert!(matches!(error, RequestError::Refused { .. }) && !error.outcome_unknown(), "{error}");
-    let foreign = Authority::new();
-    let stranger = Client::new(target.clone(), &foreign.identity(Role::Admin), None, None).unwrap();
-    let error = stranger.request("who", SOON).await.unwrap_err();
-    assert!(!error.outcome_unknown(), "{error}");
-    let elsewhere = ClusterId([99; 16]);
-    let lost = Client::new(target, &ca.identity(Role::Admin), None, Some(elsewhere)).unwrap();
-    let error = lost.request("who", SOON).await.unwrap_err();
-    assert!(error.to_string().contains("wrong_cluster"), "{error}");
-    assert_eq!(endpoint.stats().requests.get(), requests);
-    client.close(Duration::from_secs(1)).await;
-}
-
-#[tokio::test]
-async fn a_deadline_and_a_lost_node_say_what_is_known() {
-    let ca = Authority::new();
-    let sink = Arc::new(Sink { hold: true, ..Sink::default() });
-    let endpoint = bind(&ca.node(7), &sink);
-    let client = Client::new(address(&endpoint), &ca.identity(Role::Admin), None, None).unwrap();
-    let slow = client.request("x", Duration::from_millis(200)).await.unwrap_err();
-    assert!(matches!(slow, RequestError::TimedOut(_)) && slow.outcome_unknown());
-    let (lost, ()) = tokio::join!(client.request("x", SOON), async {
-        until("it is held", || sink.held.lock().unwrap().len() == 2).await;
-        endpoint.close(Duration::from_secs(1)).await;
-    });
-    assert!(matches!(lost, Err(RequestError::Lost { .. })), "{lost:?}");
-    until("the responder hears", || {
-        sink.held.lock().unwrap().iter().all(|respond| respond.send("late").is_err())
-    })
-    .await;
-    let gone = client.request("x", Duration::from_millis(300)).await.unwrap_err();
-    assert!(!gone.outcome_unknown(), "{gone}");
-}
-
-/// A name may have an address at which nobody listens, as `localhost` has where a node takes IPv4
-/// alone.
-#[tokio::test]
-async fn every_address_of_a_name_is_tried() {
-    let ca = Authority::new();
-    let (one, two) = (bind(&ca.node(1), &Sink::keeping()), bind(&ca.node(2), &Sink::keeping()));
-    // A socket that takes datagrams and never answers.
-    let deaf = std::net::UdpSocket::bind(ANY).unwrap();
-    let of_both = |there: &Endpoint| format!("{},{}", deaf.local_addr().unwrap(), address(there));
-    let client = Client::new(of_both(&two), &ca.identity(Role::Admin), None, None).unwrap();
-    assert_eq!(client.connect(SOON).await, Ok(NodeId(2)));
-    two.peer(NodeId(1), address(&one));
-    let to_two = one.peer(NodeId(2), of_both(&two));
-    until("the peer is found", || to_two.is_connected()).await;
-}
-
 /// Nodes meet before they are born. Born into one cluster they stay together, into two they part.
 #[tokio::test]
 async fn a_birth_is_told_to_those_already_connected() {
@@ -549,113 +466,6 @@ async fn bounds_hold_with_a_peer_that_does_not_read() {
     until("disconnected", || !to_one.is_connected()).await;
     assert_eq!(to_one.send(Lane::Raft, "x"), Err(SendError::NotConnected));
     assert_eq!(to_one.send_wait(Lane::Bulk, "x").await, Err(SendError::NotConnected));
-}
-
-/// An endpoint on a thread and runtime of its own, so that it can be killed.
-struct Life {
-    endpoint: Endpoint,
-    end: tokio::sync::oneshot::Sender<()>,
-    thread: std::thread::JoinHandle<()>,
-}
-
-impl Life {
-    fn start(at: SocketAddr, identity: Identity, sink: Arc<Sink>) -> Self {
-        let (end, ended) = tokio::sync::oneshot::channel();
-        let (give, take) = std::sync::mpsc::channel();
-        let thread = std::thread::spawn(move || {
-            let runtime =
-                tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
-            runtime.block_on(async {
-                let endpoint =
-                    Endpoint::bind(at, &identity, node(1, 1), Options::default(), sink).unwrap();
-                give.send(endpoint).unwrap();
-                let _ = ended.await;
-            });
-        });
-        Self { endpoint: take.recv().unwrap(), end, thread }
-    }
-
-    /// Its tasks are gone without a word, and its port is free.
-    fn kill(self) {
-        self.end.send(()).unwrap();
-        self.thread.join().unwrap();
-        drop(self.endpoint);
-    }
-}
-
-/// `kill -9` and restart on the same port with the same secret: the survivor notices at its next packet.
-/// Both as the one that dials and as the one that waits.
-#[test]
-fn a_killed_and_restarted_peer_is_noticed_at_once() {
-    for (survivor_id, victim_id) in [(1, 2), (2, 1)] {
-        let ca = Authority::new();
-        let (sink, victim_sink) = (Sink::keeping(), Sink::keeping());
-        let survivor = Life::start(ANY, ca.node(survivor_id), sink.clone());
-        let start_victim = |at: SocketAddr| {
-            let victim = Life::start(at, ca.node(victim_id), victim_sink.clone());
-            victim.endpoint.peer(NodeId(survivor_id), address(&survivor.endpoint));
-            victim
-        };
-        let wait = |what: &str, condition: &mut dyn FnMut() -> bool| {
-            let start = Instant::now();
-            while !condition() {
-                assert!(start.elapsed() < SOON, "waited too long: {what}");
-                std::thread::sleep(Duration::from_millis(1));
-            }
-            start.elapsed()
-        };
-
-        let port = reserved();
-        let victim = start_victim(port);
-        let handle = survivor.endpoint.peer(NodeId(victim_id), port.to_string());
-        wait("connect", &mut || handle.is_connected() && victim_sink.events().len() == 1);
-        victim.kill();
-        std::thread::sleep(Duration::from_millis(100));
-        assert!(handle.is_connected(), "a kill tells nobody: {:?}", sink.events());
-
-        let victim = start_victim(port);
-        let noticed = wait("notice", &mut || sink.events().len() >= 2);
-        assert!(noticed < Duration::from_secs(1), "noticed after {noticed:?}");
-        let back = wait("reconnect", &mut || handle.is_connected());
-        assert!(back < Duration::from_secs(1), "reconnected after {back:?}");
-        wait("a frame", &mut || {
-            let _ = handle.send(Lane::Control, "again");
-            victim_sink.count() > 0
-        });
-        // The one that dials learns it by a stateless reset, the other by the new connection.
-        let expected = if survivor_id < victim_id { "restarted" } else { "newer connection" };
-        let events = sink.events();
-        assert!(events[1].contains(expected), "{events:?}");
-        survivor.kill();
-        victim.kill();
-    }
-}
-
-/// A peer that is not there costs next to nothing, and is found when it comes.
-#[tokio::test]
-async fn a_dead_peer_is_dialed_calmly() {
-    let ca = Authority::new();
-    let free = reserved();
-    let sink = Sink::keeping();
-    let one = bind(&ca.node(1), &sink);
-    let to_two = one.peer(NodeId(2), free.to_string());
-    assert_eq!(to_two.send(Lane::Raft, "x"), Err(SendError::NotConnected));
-    tokio::time::sleep(Duration::from_secs(3)).await;
-    assert!(
-        (1..=3).contains(&one.stats().dials_failed.get()),
-        "{}",
-        one.stats().dials_failed.get()
-    );
-    let two =
-        Endpoint::bind(free, &ca.node(2), node(1, 1), Options::default(), sink.clone()).unwrap();
-    let to_one = two.peer(NodeId(1), address(&one));
-    let start = Instant::now();
-    until("it is found", || to_one.is_connected() && to_two.is_connected()).await;
-    assert!(start.elapsed() < Duration::from_secs(3), "{:?}", start.elapsed());
-    // A port in use is an error with the address in it.
-    let taken =
-        Endpoint::bind(free, &ca.node(3), node(1, 1), Options::default(), sink).err().unwrap();
-    assert!(taken.to_string().contains(&free.to_string()), "{taken}");
 }
 
 /// Handshakes that stop half way, before the certificate and after it, keep nobody out.

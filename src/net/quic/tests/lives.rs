@@ -1,0 +1,110 @@
+//! Peers that die and come back.
+
+use super::*;
+
+/// An endpoint on a thread and runtime of its own, so that it can be killed.
+struct Life {
+    endpoint: Endpoint,
+    end: tokio::sync::oneshot::Sender<()>,
+    thread: std::thread::JoinHandle<()>,
+}
+
+impl Life {
+    fn start(at: SocketAddr, identity: Identity, sink: Arc<Sink>) -> Self {
+        let (end, ended) = tokio::sync::oneshot::channel();
+        let (give, take) = std::sync::mpsc::channel();
+        let thread = std::thread::spawn(move || {
+            let runtime =
+                tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+            runtime.block_on(async {
+                let endpoint =
+                    Endpoint::bind(at, &identity, node(1, 1), Options::default(), sink).unwrap();
+                give.send(endpoint).unwrap();
+                let _ = ended.await;
+            });
+        });
+        Self { endpoint: take.recv().unwrap(), end, thread }
+    }
+
+    /// Its tasks are gone without a word, and its port is free.
+    fn kill(self) {
+        self.end.send(()).unwrap();
+        self.thread.join().unwrap();
+        drop(self.endpoint);
+    }
+}
+
+/// `kill -9` and restart on the same port with the same secret: the survivor notices at its next packet.
+/// Both as the one that dials and as the one that waits.
+#[test]
+fn a_killed_and_restarted_peer_is_noticed_at_once() {
+    for (survivor_id, victim_id) in [(1, 2), (2, 1)] {
+        let ca = Authority::new();
+        let (sink, victim_sink) = (Sink::keeping(), Sink::keeping());
+        let survivor = Life::start(ANY, ca.node(survivor_id), sink.clone());
+        let start_victim = |at: SocketAddr| {
+            let victim = Life::start(at, ca.node(victim_id), victim_sink.clone());
+            victim.endpoint.peer(NodeId(survivor_id), address(&survivor.endpoint));
+            victim
+        };
+        let wait = |what: &str, condition: &mut dyn FnMut() -> bool| {
+            let start = Instant::now();
+            while !condition() {
+                assert!(start.elapsed() < SOON, "waited too long: {what}");
+                std::thread::sleep(Duration::from_millis(1));
+            }
+            start.elapsed()
+        };
+
+        let port = reserved();
+        let victim = start_victim(port);
+        let handle = survivor.endpoint.peer(NodeId(victim_id), port.to_string());
+        wait("connect", &mut || handle.is_connected() && victim_sink.events().len() == 1);
+        victim.kill();
+        std::thread::sleep(Duration::from_millis(100));
+        assert!(handle.is_connected(), "a kill tells nobody: {:?}", sink.events());
+
+        let victim = start_victim(port);
+        let noticed = wait("notice", &mut || sink.events().len() >= 2);
+        assert!(noticed < Duration::from_secs(1), "noticed after {noticed:?}");
+        let back = wait("reconnect", &mut || handle.is_connected());
+        assert!(back < Duration::from_secs(1), "reconnected after {back:?}");
+        wait("a frame", &mut || {
+            let _ = handle.send(Lane::Control, "again");
+            victim_sink.count() > 0
+        });
+        // The one that dials learns it by a stateless reset, the other by the new connection.
+        let expected = if survivor_id < victim_id { "restarted" } else { "newer connection" };
+        let events = sink.events();
+        assert!(events[1].contains(expected), "{events:?}");
+        survivor.kill();
+        victim.kill();
+    }
+}
+
+/// A peer that is not there costs next to nothing, and is found when it comes.
+#[tokio::test]
+async fn a_dead_peer_is_dialed_calmly() {
+    let ca = Authority::new();
+    let free = reserved();
+    let sink = Sink::keeping();
+    let one = bind(&ca.node(1), &sink);
+    let to_two = one.peer(NodeId(2), free.to_string());
+    assert_eq!(to_two.send(Lane::Raft, "x"), Err(SendError::NotConnected));
+    tokio::time::sleep(Duration::from_secs(3)).await;
+    assert!(
+        (1..=3).contains(&one.stats().dials_failed.get()),
+        "{}",
+        one.stats().dials_failed.get()
+    );
+    let two =
+        Endpoint::bind(free, &ca.node(2), node(1, 1), Options::default(), sink.clone()).unwrap();
+    let to_one = two.peer(NodeId(1), address(&one));
+    let start = Instant::now();
+    until("it is found", || to_one.is_connected() && to_two.is_connected()).await;
+    assert!(start.elapsed() < Duration::from_secs(3), "{:?}", start.elapsed());
+    // A port in use is an error with the address in it.
+    let taken =
+        Endpoint::bind(free, &ca.node(3), node(1, 1), Options::default(), sink).err().unwrap();
+    assert!(taken.to_string().contains(&free.to_string()), "{taken}");
+}
