@@ -114,6 +114,14 @@ struct Inlet {
     guest: Guest,
 }
 
+impl Inlet {
+    /// Gives back the room of all requests that were whole.
+    fn answered<S>(&mut self, output: &mut Output<'_, S>) {
+        self.held.answered();
+        output.holds_requests = false;
+    }
+}
+
 /// A connection's own state.
 pub(super) struct Connection {
     caller: Caller,
@@ -182,10 +190,11 @@ impl Connection {
             if !requests.is_empty() {
                 // Before, too: its first command may wait for long.
                 self.make_known();
+                output.holds_requests = inlet.held.is_holding();
                 self.run(requests, &mut inlet, &mut output).await?;
                 self.make_known();
                 decoder.set_limits(self.limits());
-                inlet.held.answered();
+                inlet.answered(&mut output);
             }
             self.caller.entry.holds(decoder.held_bytes().saturating_add(inlet.buffer.len()));
             if let Some(trouble) = &trouble {

@@ -139,7 +139,7 @@ impl Held {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use std::future::Future;
     use std::pin::{Pin, pin};
@@ -148,7 +148,8 @@ mod tests {
 
     const MIB: usize = 1024 * 1024;
 
-    fn room(bytes: usize) -> Arc<Room> {
+    /// One whose patience is short.
+    pub(in crate::actors::redis) fn room(bytes: usize) -> Arc<Room> {
         Arc::new(Room { patience: Duration::from_millis(20), ..Room::new(bytes) })
     }
 

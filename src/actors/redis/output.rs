@@ -42,6 +42,8 @@ pub(super) struct Output<'a, S> {
     /// The present long reply.
     long: Unfinished,
     ahead: Ahead,
+    /// The requests that are being answered have taken room.
+    pub(super) holds_requests: bool,
     registry: Arc<Registry>,
     patience: Duration,
 }
@@ -55,6 +57,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
             gathered: BytesMut::new(),
             long: Unfinished::default(),
             ahead: Ahead::new(registry.ahead.clone()),
+            holds_requests: false,
             registry,
             patience: PATIENCE,
         }
@@ -147,13 +150,14 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
 
     /// The same, while the client's requests are read ahead.
     async fn step_when_stuck(&mut self) -> io::Result<usize> {
+        let (is_large, holds_requests) = (self.gathered.len() > FREE_BYTES, self.holds_requests);
         let Self { stream, entry, gathered, ahead, registry, patience, .. } = self;
         let (mut from, mut to) = tokio::io::split(stream);
-        let is_large = gathered.len() > FREE_BYTES;
         let mut crowded = pin!(async {
             tokio::select! {
-                () = registry.answers.crowded() => {}
-                () = registry.room.crowded() => {}
+                () = registry.answers.crowded(), if is_large => {}
+                () = registry.room.crowded(), if holds_requests => {}
+                else => std::future::pending().await,
             }
         });
         let mut may_send = true;
@@ -164,7 +168,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
                 biased;
                 written = put(&mut to, gathered) => return written,
                 () = entry.killed() => return Err(io::ErrorKind::ConnectionAborted.into()),
-                () = &mut crowded, if is_large => break "others wait for its room",
+                () = &mut crowded => break "others wait for its room",
                 read = ahead.read(&mut from), if may_send => may_send = read?,
                 () = sleep(patience) => break match ahead.needs_room() {
                     true => "its pipeline is longer than there is room for: send it in parts, or \
@@ -259,6 +263,7 @@ async fn put(to: &mut (impl AsyncWrite + Unpin), bytes: &[u8]) -> io::Result<usi
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::actors::redis::held::{Held, tests::room};
     use crate::budgets::Budgets;
     use bytes::Bytes;
 
@@ -307,6 +312,27 @@ mod tests {
         output.patience = Duration::from_millis(20);
         let error = output.reply(large(), RespVersion::Resp2).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::TimedOut);
+    }
+
+    #[tokio::test]
+    async fn only_who_holds_room_for_requests_has_to_go_when_others_wait_for_it() {
+        let mut registry = Registry::new(2, &Budgets::default());
+        registry.room = room(0);
+        let registry = Arc::new(registry);
+        let [mut first, mut second] = [(); 2].map(|()| Held::new(registry.room.clone()));
+        first.hold(GATHERED_BYTES).await;
+        for holds in [false, true] {
+            let (mut ours, _theirs) = tokio::io::duplex(1024);
+            let mut output = Output::new(&mut ours, entry(&registry), registry.clone());
+            output.holds_requests = holds;
+            let has_gone = tokio::select! {
+                biased;
+                () = second.hold(GATHERED_BYTES) => unreachable!("there is no room"),
+                sent = output.reply(large(), RespVersion::Resp2) => sent.is_err(),
+                () = sleep(if holds { PATIENCE / 2 } else { 10 * STUCK }) => false,
+            };
+            assert_eq!(has_gone, holds);
+        }
     }
 
     #[tokio::test]
