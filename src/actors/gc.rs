@@ -5,6 +5,7 @@
 //! The store looks for itself what is worth a rewrite; this only says when to look.
 
 use crate::actors::apply::{ApplyInboxes, Forgotten};
+use crate::actors::beat;
 use crate::actors::group::event::Event;
 use crate::actors::metrics;
 use crate::actors::process;
@@ -318,7 +319,7 @@ impl Actor for GcWorker {
 
     fn started(&mut self, context: &mut Self::Context) {
         self.gc = Gc::default();
-        context.run_interval(DISK_STEP, |worker, context| {
+        context.run_interval_at(beat::next(), DISK_STEP, |worker, context| {
             if let Err(panicked) = guarded(|| worker.look()) {
                 tracing::error!("the GC worker panicked and starts again: {}", panicked.0);
                 if worker.restarts.died(worker.seed.shared.mono()).is_some() {

@@ -6,6 +6,7 @@
 //! and threads around them only carry.
 
 pub mod apply;
+mod beat;
 pub mod board;
 pub mod clocks;
 mod comparing;

@@ -5,6 +5,7 @@
 
 use super::disk::DiskWatch;
 use super::watch::{Ended, WatchTurn};
+use crate::actors::beat;
 use crate::actors::group::event::Event;
 use crate::actors::metrics::{self, LivenessMetrics};
 use crate::actors::shared::Shared;
@@ -170,7 +171,7 @@ impl Actor for Warden {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        context.run_interval(limits::TICK, |warden, context| {
+        context.run_interval_at(beat::next(), limits::TICK, |warden, context| {
             if let Err(panicked) = guarded(|| warden.step()) {
                 tracing::error!("the warden panicked and starts again: {}", panicked.0);
                 if warden.restarts.died(warden.seed.shared.mono()).is_some() {

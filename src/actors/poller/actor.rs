@@ -4,6 +4,7 @@
 
 use super::follow::{Follow, Helpers, Seen, Step, Told};
 use super::kept::Given;
+use crate::actors::beat;
 use crate::actors::board::Board;
 use crate::actors::config;
 use crate::actors::group::caretaker::Wish;
@@ -525,7 +526,7 @@ impl Actor for Poller {
 
     fn started(&mut self, context: &mut Self::Context) {
         self.begin();
-        context.run_interval(STEP, |poller, context| {
+        context.run_interval_at(beat::next(), STEP, |poller, context| {
             let own = context.address();
             poller.guarded(context, |poller| poller.step(own));
         });

@@ -4,6 +4,7 @@ use super::context::PortContext;
 use super::login::Login;
 use super::registry::Registry;
 use super::{audit, sentinel};
+use crate::actors::beat;
 use crate::actors::policy::Policy;
 use crate::actors::shared::Shared;
 use crate::actors::tallies;
@@ -11,7 +12,6 @@ use crate::kv::parse::KillFilter;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::time::sleep;
 
 /// Between two looks at the other nodes, and at the clock.
 const STEP: Duration = Duration::from_millis(250);
@@ -33,9 +33,9 @@ pub(super) async fn run(port: Arc<PortContext>, shared: Arc<Shared>) {
 }
 
 async fn each_step(shared: &Shared) {
-    let mut fit = BTreeSet::new();
+    let (mut fit, mut steps) = (BTreeSet::new(), beat::every(STEP));
     loop {
-        sleep(STEP).await;
+        steps.tick().await;
         sentinel::announce(shared, &mut fit);
         shared.uses.tick(shared.mono());
     }
@@ -51,10 +51,10 @@ async fn watch_policy(registry: &Registry, shared: &Shared) {
 }
 
 async fn each_second(port: &PortContext, shared: &Shared) {
-    let mut was_dismissed = false;
+    let (mut was_dismissed, mut seconds) = (false, beat::every(Duration::from_secs(1)));
     loop {
         let began = Instant::now();
-        sleep(Duration::from_secs(1)).await;
+        seconds.tick().await;
         tallies::sample(began.elapsed());
         audit::next_second();
         let newcomer = Login::new(shared.policies.current(), port.settings.password.clone());
@@ -70,8 +70,9 @@ async fn each_second(port: &PortContext, shared: &Shared) {
 }
 
 async fn follow(registry: &Registry, shared: &Arc<Shared>) {
+    let mut steps = beat::every(FOLLOW);
     loop {
-        sleep(FOLLOW).await;
+        steps.tick().await;
         if shared.trackers.is_any() {
             registry.following.renew(shared).await;
         }

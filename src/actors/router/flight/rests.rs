@@ -3,6 +3,7 @@
 //! through all the time.
 
 use super::{Flight, Inner, Place, Router, Target};
+use crate::actors::beat;
 use crate::actors::router::Mode;
 use crate::actors::router::gather::Sink;
 use crate::actors::router::ticket::{Settled, Ticket, ticket};
@@ -54,8 +55,9 @@ impl Router {
         }
         let router = self.clone();
         tokio::task::spawn_local(async move {
+            let mut looks = beat::every(LOOK);
             loop {
-                tokio::time::sleep(LOOK).await;
+                looks.tick().await;
                 router.guarded("those that rest", Inner::look_at_resting);
                 router.schedule_sweep();
                 if router.0.borrow().resting.is_empty() {
