@@ -1,6 +1,8 @@
-//! Who leads the groups that have no member here: a guess, mended by whoever was asked in vain.
+//! Who leads the groups that have no member here: a guess, mended by who says that it leads, and by whoever was
+//! asked in vain.
 
 use crate::ids::{GroupId, NodeId};
+use crate::net::message::Claim;
 use crate::shard::GroupInfo;
 use std::collections::BTreeMap;
 use std::sync::{PoisonError, RwLock};
@@ -9,9 +11,14 @@ use std::sync::{PoisonError, RwLock};
 /// removed may name each other for ever.
 const NAMES_MAX: u8 = 2;
 
-/// See the module's first line. Written by the routers; as many guesses as the table has groups.
+/// See the module's first lines. Written by the routers and the endpoint's thread; as many guesses as there are
+/// groups.
 #[derive(Debug, Default)]
-pub(crate) struct Guesses(RwLock<BTreeMap<GroupId, Guess>>);
+pub(crate) struct Guesses {
+    guesses: RwLock<BTreeMap<GroupId, Guess>>,
+    /// The newest of each group that was not taken back, and whose it is.
+    claims: RwLock<BTreeMap<GroupId, (Claim, NodeId)>>,
+}
 
 #[derive(Clone, Copy, Debug)]
 struct Guess {
@@ -25,6 +32,26 @@ impl Guesses {
     /// Whom to ask: who was named last, or else whom the table prefers.
     pub(crate) fn leader(&self, group: GroupId, info: &GroupInfo) -> NodeId {
         self.get(group, info).node
+    }
+
+    /// Whom to name to clients: who says so itself. One slow answer does not change that.
+    pub(crate) fn named(&self, group: GroupId, info: &GroupInfo) -> NodeId {
+        let claims = self.claims.read().unwrap_or_else(PoisonError::into_inner);
+        claims.get(&group).map_or_else(|| self.leader(group, info), |(_, node)| *node)
+    }
+
+    /// A node leads these groups, and no others.
+    pub(crate) fn hear(&self, node: NodeId, told: &[Claim]) {
+        let mut claims = self.claims.write().unwrap_or_else(PoisonError::into_inner);
+        let mut guesses = self.guesses.write().unwrap_or_else(PoisonError::into_inner);
+        claims.retain(|_, (_, of)| *of != node);
+        for &claim in told {
+            let is_newer = |(it, _): &(Claim, _)| (it.era, it.term) > (claim.era, claim.term);
+            if !claims.get(&claim.group).is_some_and(is_newer) {
+                claims.insert(claim.group, (claim, node));
+                guesses.insert(claim.group, Guess { node, listed: node, names: 0 });
+            }
+        }
     }
 
     /// Who was asked does not lead the group, or is not there; perhaps it has named another. Without a
@@ -47,11 +74,11 @@ impl Guesses {
             (None, Some(&node)) => Guess { node, listed: node, names: 0 },
             (None, None) => return,
         };
-        self.0.write().unwrap_or_else(PoisonError::into_inner).insert(group, guess);
+        self.guesses.write().unwrap_or_else(PoisonError::into_inner).insert(group, guess);
     }
 
     fn get(&self, group: GroupId, info: &GroupInfo) -> Guess {
-        let guesses = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let guesses = self.guesses.read().unwrap_or_else(PoisonError::into_inner);
         let first = Guess { node: info.preferred_leader, listed: info.preferred_leader, names: 0 };
         // Whom the table gave and lists no more is no guess: it may be this node, without a replica.
         let holds =
@@ -63,7 +90,7 @@ impl Guesses {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::Incarnation;
+    use crate::ids::{Era, Incarnation, Term};
     use crate::shard::ReplicatedLimits;
 
     fn info(replicas: Vec<NodeId>, preferred_leader: NodeId) -> GroupInfo {
@@ -109,6 +136,25 @@ mod tests {
         assert_eq!(guesses.leader(group, &before), NodeId(3));
         let drained = info(vec![NodeId(2), NodeId(4), NodeId(5)], NodeId(5));
         assert_eq!(guesses.leader(group, &drained), NodeId(5));
+    }
+
+    #[test]
+    fn who_leads_in_the_newest_term_is_named_until_it_leads_no_more() {
+        let (group, guesses) = (GroupId(1), Guesses::default());
+        let info = info(vec![NodeId(1), NodeId(2), NodeId(3)], NodeId(1));
+        let claim =
+            |era, term| [Claim { group, era: Era { number: era, mark: 0 }, term: Term(term) }];
+        let both = || (guesses.named(group, &info).0, guesses.leader(group, &info).0);
+        guesses.hear(NodeId(2), &claim(0, 5));
+        guesses.hear(NodeId(1), &claim(0, 4));
+        assert_eq!(both(), (2, 2), "one that is cut off does not know better yet");
+        guesses.wrong(group, &info, NodeId(2), None);
+        assert_eq!(both(), (2, 3));
+        guesses.hear(NodeId(2), &[]);
+        assert_eq!(both(), (3, 3));
+        guesses.hear(NodeId(3), &claim(0, 6));
+        guesses.hear(NodeId(1), &claim(1, 2));
+        assert_eq!(both(), (1, 1), "the group was recovered");
     }
 
     #[test]

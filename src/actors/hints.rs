@@ -2,10 +2,10 @@
 //! away. Of what is heard about a bucket the highest epoch is right.
 
 use crate::ids::{Bucket, Epoch, GroupId};
-use crate::shard::Table;
+use crate::shard::{Actual, BucketRange, Owner, Table};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock};
 
 /// See the module's first lines. Written by the routers; empty nearly always.
 #[derive(Debug, Default)]
@@ -44,6 +44,29 @@ impl Hints {
         self.count.store(buckets.len(), Ordering::Release);
     }
 
+    /// The table as it will be. Clients that are told of a move look at once where the bucket is now.
+    pub(crate) fn laid_over(&self, mut table: Arc<Table>) -> Arc<Table> {
+        let buckets = self.buckets.read().unwrap_or_else(PoisonError::into_inner);
+        let mut runs: Vec<(BucketRange, Owner)> = Vec::new();
+        for (&bucket, &(epoch, group)) in buckets.iter() {
+            let is_there = group != GroupId::CONFIG && table.groups.contains_key(&group);
+            if !is_there || is_known(&table, bucket, epoch) {
+                continue;
+            }
+            let owner = Owner { actual: Some(Actual { group, epoch }), ..table.owners.get(bucket) };
+            match runs.last_mut() {
+                Some((range, its)) if *its == owner && range.last.0 + 1 == bucket.0 => {
+                    range.last = bucket;
+                }
+                _ => runs.push((BucketRange { first: bucket, last: bucket }, owner)),
+            }
+        }
+        for (range, owner) in runs {
+            Arc::make_mut(&mut table).owners.set(range, owner);
+        }
+        table
+    }
+
     /// Forgets what this table knows.
     pub(crate) fn forget(&self, table: &Table) {
         if self.count.load(Ordering::Acquire) == 0 {
@@ -63,7 +86,7 @@ fn is_known(table: &Table, bucket: Bucket, epoch: Epoch) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::{Actual, BucketRange, Owner, local_plan};
+    use crate::shard::local_plan;
 
     fn table() -> Table {
         Table::found(&local_plan(1, 2)).unwrap()
@@ -81,6 +104,11 @@ mod tests {
         hints.learn(bucket, GroupId(1), later(1), &table);
         assert_eq!(hints.group_of(bucket), Some(GroupId(2)));
         assert_eq!(hints.group_of(Bucket(8)), None);
+        hints.learn(Bucket(10), GroupId(2), later(2), &table);
+        hints.learn(Bucket(11), GroupId(7), later(2), &table);
+        let seen = hints.laid_over(Arc::new(table.clone()));
+        let owners = [8, 9, 10, 11].map(|bucket| seen.group_of(Bucket(bucket)).unwrap().0);
+        assert_eq!(owners, [1, 2, 2, 1], "of group 7 no node is known yet");
         let range = BucketRange { first: bucket, last: bucket };
         let mut told = |epoch| {
             let actual = Some(Actual { group: GroupId(2), epoch });

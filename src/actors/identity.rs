@@ -9,6 +9,7 @@ use crate::ids::{Incarnation, NodeId};
 use crate::shard::Table;
 use std::collections::BTreeMap;
 use std::sync::RwLock;
+use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
 /// What a node says that belongs to its cluster no more.
 pub const DISMISSED: &str =
@@ -50,26 +51,35 @@ impl Kinship {
 
 /// The disks of connected peers.
 #[derive(Debug, Default)]
-pub struct Links(RwLock<BTreeMap<NodeId, Incarnation>>);
+pub struct Links {
+    disks: RwLock<BTreeMap<NodeId, Incarnation>>,
+    openings: AtomicU64,
+}
 
 impl Links {
     /// A connection stands.
     pub fn opened(&self, peer: NodeId, disk: Incarnation) {
-        self.0.write().expect("no panic while held").insert(peer, disk);
+        self.disks.write().expect("no panic while held").insert(peer, disk);
+        self.openings.fetch_add(1, Relaxed);
+    }
+
+    /// How many there have been.
+    pub fn openings(&self) -> u64 {
+        self.openings.load(Relaxed)
     }
 
     /// It is gone.
     pub fn closed(&self, peer: NodeId) {
-        self.0.write().expect("no panic while held").remove(&peer);
+        self.disks.write().expect("no panic while held").remove(&peer);
     }
 
     /// The disk of a connected peer.
     pub fn disk(&self, peer: NodeId) -> Option<Incarnation> {
-        self.0.read().expect("no panic while held").get(&peer).copied()
+        self.disks.read().expect("no panic while held").get(&peer).copied()
     }
 
     /// All of them.
     pub fn all(&self) -> BTreeMap<NodeId, Incarnation> {
-        self.0.read().expect("no panic while held").clone()
+        self.disks.read().expect("no panic while held").clone()
     }
 }

@@ -292,7 +292,7 @@ impl Shared {
 
     /// The cluster as this node sees it now, for `CLUSTER ...` and INFO.
     pub fn view(&self) -> Option<ClusterView> {
-        let table = self.routing()?.table().clone();
+        let table = self.finding.hints.laid_over(self.routing()?.table().clone());
         let state = |replica: &Replica| GroupState {
             term: Term(replica.board.term()),
             leader: replica.board.leader(),
@@ -302,7 +302,7 @@ impl Shared {
         for (group, info) in &table.groups {
             let state = groups.entry(*group).or_default();
             if !info.replicas.contains(&self.node) && state.leader != Some(self.node) {
-                state.leader = Some(self.finding.guesses.leader(*group, info));
+                state.leader = Some(self.finding.guesses.named(*group, info));
             }
         }
         let alive = self.peers.connected().into_iter().collect();

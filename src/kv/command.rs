@@ -226,6 +226,9 @@ pub enum Command {
     },
     /// A script, answered with its [`super::Trace`]. From feature level 8 on.
     Traced(Box<Command>),
+    /// Answered with the buckets that the group serves, a list of [`crate::shard::BucketRange`], and how many keys
+    /// each database has in them. From feature level 17 on.
+    ServedSizes,
 }
 
 impl Command {
@@ -308,7 +311,7 @@ impl Command {
             | Self::FlushDatabase { .. }
             | Self::Compare { .. }
             | Self::Save { .. } => true,
-            Self::DbSizes | Self::RandomKeyOf { .. } => false,
+            Self::DbSizes | Self::ServedSizes | Self::RandomKeyOf { .. } => false,
             Self::Words(words) | Self::Within { words, .. } => words.is_write(),
             Self::Together { commands, .. } => commands.iter().any(Self::is_write),
             Self::Get { .. }

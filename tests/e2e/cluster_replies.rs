@@ -3,9 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::cluster::Cluster;
+use crate::gate;
+use crate::helpers::{GROUP, places};
 use crate::nodes::{NODES, Nodes};
 use crate::reply::Reply;
 use crate::resp::{Client, slot};
+use crate::talk::until;
 
 const SLOTS: usize = 16_384;
 
@@ -231,6 +234,22 @@ fn the_truth_follows_a_new_leader() {
         assert!(std::time::Instant::now() < deadline, "CLUSTER SLOTS still names the dead node");
         std::thread::sleep(std::time::Duration::from_millis(100));
     }
+}
+
+#[test]
+fn a_node_without_a_replica_names_the_new_leader() {
+    let cluster = Cluster::start_wide(gate::half(), 4, 3);
+    let mut outside = cluster.cluster_client(places(&cluster).1[0]);
+    let mut named_after = |gone| {
+        until("the node without a replica names the leader", || {
+            let leader = cluster.try_status().ok()?.group(GROUP).leader.filter(|it| *it != gone)?;
+            let port = cluster.ports.redis + 1000 + leader - 1;
+            (all_masters(&mut outside) == [port].into()).then_some(leader)
+        })
+    };
+    let first = named_after(0);
+    cluster.kill(first);
+    named_after(first);
 }
 
 /// Ports of all masters, without the checks of `masters`, which need every node alive.

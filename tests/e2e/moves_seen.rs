@@ -410,7 +410,7 @@ fn scan(client: &mut Client) -> BTreeSet<String> {
 }
 
 #[test]
-fn a_scan_during_moves_returns_every_key_that_stays() {
+fn scans_and_counts_during_moves_have_every_key_that_stays() {
     let keys = scale::pick(20_000, 2_000);
     let cluster = Cluster::start();
     let nodes: &Nodes = &cluster;
@@ -433,6 +433,10 @@ fn a_scan_during_moves_returns_every_key_that_stays() {
                     let missing: Vec<_> = names.difference(&found).take(5).collect();
                     assert!(missing.is_empty(), "not found through node {node}: {missing:?}");
                     assert_eq!(found.len(), names.len(), "through node {node}");
+                    for _ in 0..20 {
+                        assert_eq!(client.line("DBSIZE"), Reply::Integer(keys as i64));
+                        assert!(names.contains(&client.line("RANDOMKEY").text()));
+                    }
                     scans.fetch_add(1, Ordering::Relaxed);
                 }
             });

@@ -118,7 +118,8 @@ impl NodeInbound {
     }
 
     fn control(&self, from: NodeId, message: PeerMessage) {
-        // A stranger may ask, and be told; of what it says only tables count, which speak for themselves.
+        // A stranger may ask, and be told; of what it says only tables and leads count, which carry their
+        // own age.
         let counts = self.shared.kinship_of(from).counts();
         match message {
             PeerMessage::Found(_)
@@ -193,6 +194,7 @@ impl NodeInbound {
             PeerMessage::Ports(number, message) => {
                 notices::hear(&self.shared, from, number, message)
             }
+            PeerMessage::Leads(claims) => self.shared.finding.guesses.hear(from, &claims),
             PeerMessage::Tell(number, tally) => self.shared.hub.heard(from, number, tally),
             PeerMessage::LeftBehind { group, era, leader } => {
                 // Full: it is told again when it next speaks.
@@ -347,6 +349,7 @@ impl Inbound for NodeInbound {
         self.shared.peers.links.closed(peer);
         self.shared.transfers.link(peer, false);
         self.shared.feeds.end(peer);
+        self.shared.finding.guesses.hear(peer, &[]);
         self.give_up_detours(peer);
         // Nobody listening is fine.
         let _ = self.gone.send(peer);

@@ -3,6 +3,7 @@
 //! Mailbox: actix's default of 16 messages. Full: a peer's word is dropped, it comes again in a second.
 
 use super::follow::{Follow, Helpers, Seen, Step, Told};
+use super::herald::Herald;
 use super::kept::Given;
 use crate::actors::beat;
 use crate::actors::board::Board;
@@ -119,6 +120,7 @@ pub(crate) struct Poller {
     router: Router,
     follow: Follow,
     replicas: Replicas,
+    herald: Herald,
     stewards: Stewards,
     steps: u32,
     telling: bool,
@@ -149,6 +151,7 @@ impl Poller {
                 router,
                 follow,
                 replicas: Replicas::default(),
+                herald: Herald::default(),
                 stewards,
                 steps: 0,
                 telling: false,
@@ -239,6 +242,7 @@ impl Poller {
             self.carry_out(step, &connected);
         }
         self.tell_wishes();
+        self.herald.step(&shared, self.replicas.revision, &connected);
         self.stewards.step();
         if self.steps.is_multiple_of(TELL_STEPS) {
             self.tell_config(own);

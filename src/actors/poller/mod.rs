@@ -3,6 +3,7 @@
 
 mod actor;
 pub mod follow;
+mod herald;
 mod kept;
 
 pub(crate) use actor::{Poller, PollerMessage, PollerSeed};

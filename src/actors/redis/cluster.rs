@@ -52,6 +52,15 @@ pub(super) async fn elsewhere(caller: &Caller, bucket: Bucket) -> Option<ReplyEr
     }
 }
 
+/// Whether CLUSTER SLOTS may name this node as a replica of the bucket: it has one of any group of its leader.
+pub(super) fn follows(router: &Router, bucket: Bucket) -> bool {
+    let Some(group) = router.group_of(bucket).filter(|_| !router.leads(bucket)) else {
+        return false;
+    };
+    router.shared().replica(group).is_some()
+        || router.leader(group).is_some_and(|leader| router.follows(leader))
+}
+
 /// Until the new owner has told the old one that it serves the bucket, it would send the client back.
 fn is_on_its_way(router: &Router, bucket: Bucket) -> bool {
     let Some(routing) = router.routing() else { return false };

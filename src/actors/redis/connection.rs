@@ -338,9 +338,7 @@ impl Connection {
 
     /// Clients that read from replicas alone come back to one after every MOVED.
     fn forwards_reads(&self, bucket: Bucket) -> bool {
-        let router = &self.caller.router;
-        let is_here = |group| self.shared.replica(group).is_some();
-        self.readonly && !router.leads(bucket) && router.group_of(bucket).is_some_and(is_here)
+        self.readonly && cluster::follows(&self.caller.router, bucket)
     }
 
     async fn split<S: AsyncRead + AsyncWrite + Unpin>(

@@ -20,9 +20,11 @@ use std::time::{Duration, Instant};
 const KEYS_PAGE: u32 = 1_000;
 /// A step of SCAN goes through so many ranges of buckets at most, each of which may be asked of another node.
 const RANGES_PER_STEP: usize = 16;
-/// FLUSHALL waits so long for buckets that are between two groups, and looks again so often.
-const FLUSH_PATIENCE: Duration = Duration::from_secs(5);
-const FLUSH_PAUSE: Duration = Duration::from_millis(10);
+/// FLUSHALL and DBSIZE wait so long for buckets that are between two groups, and look again so often.
+const MOVE_PATIENCE: Duration = Duration::from_secs(5);
+const MOVE_PAUSE: Duration = Duration::from_millis(10);
+/// RANDOMKEY asks so many groups that turn out to have no key.
+const DRAWS_MAX: usize = 4;
 /// The most that KEYS answers, bytes; use SCAN beyond.
 const KEYS_BYTES_MAX: usize = 256 * 1024 * 1024;
 
@@ -152,11 +154,11 @@ async fn flush(caller: &Caller, command: Command) -> Result<Reply, Reply> {
         if left == 0 || !speaks_for_all {
             return Ok(Reply::Ok);
         }
-        if moved_on.elapsed() > FLUSH_PATIENCE {
+        if moved_on.elapsed() > MOVE_PATIENCE {
             let why = format!("{left} buckets are between two groups: send it again");
             return Err(ReplyError::outcome_unknown(why).into());
         }
-        tokio::time::sleep(FLUSH_PAUSE).await;
+        tokio::time::sleep(MOVE_PAUSE).await;
     }
 }
 
@@ -182,8 +184,42 @@ impl Flushed {
     }
 }
 
-/// How many keys each group has that this port speaks for, by their database.
+/// How many keys each group has that this port speaks for, by their database. A bucket that moves meanwhile may be
+/// counted by no group, or by two: then all are asked again.
 pub(super) async fn sizes(caller: &Caller) -> Result<Vec<(GroupId, Vec<u64>)>, Reply> {
+    if caller.mode() == Mode::Here || !Command::ServedSizes.is_known(caller.router.level()) {
+        return sizes_at_once(caller).await;
+    }
+    let began = Instant::now();
+    loop {
+        let groups = groups(caller)?;
+        let (mut served, mut sizes) = (Vec::new(), Vec::new());
+        for reply in ask(caller, groups.clone(), Command::ServedSizes).await? {
+            let counted = reply.decode::<(Vec<BucketRange>, Vec<u64>)>();
+            let (ranges, counts) = counted.map_err(|_| ReplyError::err("a malformed count"))?;
+            served.extend(ranges);
+            sizes.push(counts);
+        }
+        if has_each_once(served) {
+            return Ok(groups.into_iter().zip(sizes).collect());
+        }
+        if began.elapsed() > MOVE_PATIENCE {
+            return Err(ReplyError::not_done("buckets are between two groups").into());
+        }
+        tokio::time::sleep(MOVE_PAUSE).await;
+    }
+}
+
+fn has_each_once(mut ranges: Vec<BucketRange>) -> bool {
+    ranges.sort_unstable();
+    let behind = |next, range: &BucketRange| {
+        (range.first.0 == next).then_some(range.last.0.saturating_add(1))
+    };
+    ranges.iter().try_fold(0, behind) == Some(limits::BUCKETS)
+}
+
+/// The same, whichever buckets the groups serve.
+async fn sizes_at_once(caller: &Caller) -> Result<Vec<(GroupId, Vec<u64>)>, Reply> {
     let groups = groups(caller)?;
     let is_known = Command::DbSizes.is_known(caller.router.level());
     let command = if is_known { Command::DbSizes } else { Command::DbSize };
@@ -207,19 +243,22 @@ async fn counts(caller: &Caller) -> Result<Vec<(GroupId, u64)>, Reply> {
 
 /// Each group is drawn as often as its share of the keys.
 async fn random_key(caller: &Caller) -> Result<Reply, Reply> {
-    let counts = counts(caller).await?;
-    let total: u64 = counts.iter().map(|(_, count)| count).sum();
-    if total == 0 {
-        return Ok(Reply::Nil);
-    }
-    let random = caller.port.random();
-    let mut at = random % total;
-    for (group, count) in counts {
-        if at < count {
-            let command = random_key_of(caller, caller.database);
-            return Ok(ask(caller, vec![group], command).await?.pop().unwrap_or(Reply::Nil));
+    for _ in 0..DRAWS_MAX {
+        let counts = counts(caller).await?;
+        let total: u64 = counts.iter().map(|(_, count)| count).sum();
+        let Some(lot) = caller.port.random().checked_rem(total) else { break };
+        let mut passed = 0;
+        let drawn = counts.into_iter().find(|(_, count)| {
+            passed += count;
+            lot < passed
+        });
+        let Some((group, _)) = drawn else { break };
+        let command = random_key_of(caller, caller.database);
+        match ask(caller, vec![group], command).await?.pop() {
+            // Its keys have moved or gone since they were counted.
+            None | Some(Reply::Nil) => {}
+            Some(key) => return Ok(key),
         }
-        at -= count;
     }
     Ok(Reply::Nil)
 }
@@ -351,5 +390,16 @@ mod tests {
         assert_eq!(flushed.left(), 50);
         flushed.add(&[range(150, 199)]);
         assert_eq!(flushed.left(), 0);
+    }
+
+    #[test]
+    fn a_count_holds_if_no_bucket_is_missing_or_twice() {
+        let holds = |ranges: &[(u16, u16)]| {
+            let range = |&(first, last)| BucketRange { first: Bucket(first), last: Bucket(last) };
+            has_each_once(ranges.iter().map(range).collect())
+        };
+        assert!(holds(&[(100, 16_383), (0, 9), (10, 99)]));
+        assert!(!holds(&[]) && !holds(&[(0, 16_382)]) && !holds(&[(0, 9), (11, 16_383)]));
+        assert!(!holds(&[(0, 10), (10, 16_383)]) && !holds(&[(0, 16_383), (0, 16_383)]));
     }
 }

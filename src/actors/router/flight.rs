@@ -295,6 +295,14 @@ impl Router {
         inner.leader(group)
     }
 
+    /// Whether a replica of a data group here has this leader.
+    pub fn follows(&self, leader: NodeId) -> bool {
+        let mut inner = self.0.borrow_mut();
+        inner.refresh();
+        let mut boards = inner.boards.iter();
+        boards.any(|(group, board)| *group != GroupId::CONFIG && board.leader() == Some(leader))
+    }
+
     /// Sends units on their way. They leave at the end of this turn of the event loop.
     pub fn submit(
         &self,

@@ -56,6 +56,7 @@ macro_rules! any_key {
             | Self::Script(_)
             | Self::Whole { .. }
             | Self::DbSizes
+            | Self::ServedSizes
             | Self::RandomKeyOf { .. }
             | Self::FlushDatabase { .. }
             | Self::CountKeys { .. }

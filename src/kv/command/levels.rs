@@ -20,6 +20,8 @@ const DUMPS_LEVEL: u32 = 6;
 const FUNCTIONS_LEVEL: u32 = 7;
 /// The first feature level with SWAPDB and [`Command::Traced`].
 const SWAP_LEVEL: u32 = 8;
+/// The first feature level with [`Command::ServedSizes`].
+const SERVED_LEVEL: u32 = 17;
 
 impl Command {
     /// Makes it the command that a cluster of this feature level has for the same.
@@ -65,6 +67,7 @@ impl Command {
             Self::Within { words, .. } => level >= LISTS_LEVEL.max(words.spec().level),
             Self::Watch { .. } => level >= TYPES_LEVEL,
             Self::Compare { .. } => level >= COMPARE_LEVEL,
+            Self::ServedSizes => level >= SERVED_LEVEL,
             Self::Save { .. } => level >= DUMPS_LEVEL,
             Self::Describe { what: Describe::Encoding | Describe::Memory, .. } => true,
             Self::Describe { .. } => level >= FUNCTIONS_LEVEL,

@@ -225,6 +225,10 @@ impl Machine {
                 let sizes = self.db_sizes().into_iter().map(count_reply);
                 Ok(Reply::Array(sizes.collect()))
             }
+            Command::ServedSizes => {
+                let served = Vec::from_iter(self.owned_runs().into_iter().map(|(range, _)| range));
+                Ok(Reply::encoded(&(served, self.db_sizes())))
+            }
             Command::CountKeys { bucket } => self.count_keys(*bucket),
             Command::KeysInBucket { bucket, count } => self.keys_in_bucket(rows, *bucket, *count),
             Command::Words(words) if !words.is_write() => {

@@ -58,6 +58,8 @@ pub struct Pulse {
 pub const DETOURS_PROTOCOL: u16 = 5;
 /// The protocol that brought [`PeerMessage::Ages`].
 pub const AGES_PROTOCOL: u16 = 5;
+/// The protocol that brought [`PeerMessage::Leads`].
+pub const LEADS_PROTOCOL: u16 = 20;
 
 /// Control lane: requests and their answers. Nothing here is needed for safety.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -137,6 +139,19 @@ pub enum PeerMessage {
     Tell(u64, Tally),
     /// From Redis ports to Redis ports; answered, if at all, by `Tell` with the same number.
     Ports(u64, PortMessage),
+    /// All groups that the sender leads now. Only to those who speak [`LEADS_PROTOCOL`].
+    Leads(Vec<Claim>),
+}
+
+/// A node says that it leads a group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Claim {
+    /// The group.
+    pub group: GroupId,
+    /// The era in which it does.
+    pub era: Era,
+    /// And the term.
+    pub term: Term,
 }
 
 /// Who a node is, told during birth.
@@ -196,7 +211,7 @@ pub enum SnapshotFrame {
         /// The group.
         group: GroupId,
         /// The leader's term.
-        term: crate::ids::Term,
+        term: Term,
         /// The view.
         view: u64,
         /// What the snapshot stands for.

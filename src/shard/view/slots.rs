@@ -3,6 +3,7 @@
 use super::roles::{ClusterView, Endpoint, Role};
 use crate::ids::{Bucket, GroupId, NodeId};
 use crate::shard::owners::BucketRange;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// A line of `CLUSTER SLOTS`: buckets that one leader serves.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -13,7 +14,7 @@ pub struct SlotRange {
     pub to: Bucket,
     /// The leader.
     pub master: Endpoint,
-    /// Living nodes that hold a replica and lead nothing themselves.
+    /// Living nodes that hold a replica of any group of this leader, and lead nothing themselves.
     pub replicas: Vec<Endpoint>,
 }
 
@@ -74,20 +75,20 @@ impl ClusterView {
     #[must_use]
     pub fn slots(&self) -> Vec<SlotRange> {
         let mut slots: Vec<SlotRange> = Vec::new();
+        let replicas = self.replicas();
         for &(range, group) in &self.owned {
             let Some(master) = self.leader(group).and_then(|node| self.endpoint(node)) else {
                 continue;
             };
-            let replicas = self.replicas(group);
             match slots.last_mut() {
-                Some(before)
-                    if before.to.0 + 1 == range.first.0
-                        && before.master == master
-                        && before.replicas == replicas =>
-                {
+                Some(before) if before.to.0 + 1 == range.first.0 && before.master == master => {
                     before.to = range.last;
                 }
-                _ => slots.push(SlotRange { from: range.first, to: range.last, master, replicas }),
+                _ => {
+                    let nodes = replicas.get(&master.node).into_iter().flatten();
+                    let replicas = nodes.filter_map(|&node| self.endpoint(node)).collect();
+                    slots.push(SlotRange { from: range.first, to: range.last, master, replicas });
+                }
             }
         }
         slots
@@ -126,13 +127,18 @@ impl ClusterView {
         Shard { ranges, nodes: nodes.iter().filter_map(node).collect() }
     }
 
-    fn replicas(&self, group: GroupId) -> Vec<Endpoint> {
-        let Some(info) = self.table.groups.get(&group) else {
-            return Vec::new();
-        };
-        let slaves = info.replicas.iter().chain(&info.observers).filter(|node| {
-            self.alive.contains(node) && matches!(self.role(**node), Role::Slave(_))
-        });
-        slaves.filter_map(|&node| self.endpoint(node)).collect()
+    /// Of each master. All its ranges have the same, as in Redis: redis-py counts through them by master.
+    fn replicas(&self) -> BTreeMap<NodeId, BTreeSet<NodeId>> {
+        let mut replicas: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for (_, group) in &self.owned {
+            let Some((master, info)) = self.leader(*group).zip(self.table.groups.get(group)) else {
+                continue;
+            };
+            let slaves = info.replicas.iter().chain(&info.observers).filter(|node| {
+                self.alive.contains(node) && matches!(self.role(**node), Role::Slave(_))
+            });
+            replicas.entry(master).or_default().extend(slaves);
+        }
+        replicas
     }
 }

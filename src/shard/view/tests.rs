@@ -134,6 +134,8 @@ fn a_node_follows_the_leader_of_most_of_its_buckets() {
     assert!(lines[3].contains(" slave 00000002"), "one of each; group 3 is larger: {nodes}");
     assert!(lines[4].contains(" slave 00000001"), "{nodes}");
     assert_eq!(view.route(Bucket(500)), BucketRoute::NoOwner);
+    let slots = view.slots();
+    assert_eq!((slots[0].replicas.len(), &slots[0].replicas), (2, &slots[2].replicas));
     let info = view.info_text(Traffic::default());
     assert!(info.contains("cluster_state:fail\r\ncluster_slots_assigned:15384\r\n"), "{info}");
     assert!(info.contains("cluster_slots_fail:0\r\n"), "{info}");
