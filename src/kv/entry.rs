@@ -19,7 +19,7 @@ use serde::de::DeserializeOwned;
 
 /// The version of the entries of a feature level, and of later ones up to the next line. All replicas know that level,
 /// and carry commands out as it says.
-const VERSIONS: [(u8, u32); 13] = [
+const VERSIONS: [(u8, u32); 14] = [
     (2, 1),
     (3, 4),
     (4, 5),
@@ -33,6 +33,7 @@ const VERSIONS: [(u8, u32); 13] = [
     (12, 14),
     (13, 15),
     (14, 16),
+    (15, 17),
 ];
 const NEWEST: u8 = VERSIONS[VERSIONS.len() - 1].0;
 const COMMAND: u8 = 0;

@@ -48,6 +48,8 @@ pub(super) trait Part {
 /// See the module's first lines.
 pub struct Meter {
     limits: Limits,
+    /// Those of steps and of effort, as they are by now.
+    most: Cell<[u64; 2]>,
     steps: Cell<u64>,
     effort: Effort,
     bytes: Cell<usize>,
@@ -79,6 +81,7 @@ impl Meter {
     pub(super) fn new(limits: Limits) -> Rc<Self> {
         Rc::new(Self {
             limits,
+            most: Cell::new([limits.steps, limits.effort]),
             steps: Cell::new(0),
             effort: Effort::default(),
             bytes: Cell::new(0),
@@ -103,8 +106,15 @@ impl Meter {
     pub fn step(&self, steps: u64) -> Result<(), Excess> {
         let total = self.steps.get().saturating_add(steps);
         self.steps.set(total);
-        let is_over = total > self.limits.steps || self.effort.spent() > self.limits.effort;
+        let [steps_max, effort_max] = self.most.get();
+        let is_over = total > steps_max || self.effort.spent() > effort_max;
         if is_over { Err(Excess::Steps) } else { Ok(()) }
+    }
+
+    /// Lets it take so many times its limits of steps and of effort, unless it may take more already.
+    pub fn prolong(&self, times: u64) {
+        let most = [self.limits.steps, self.limits.effort].map(|most| most.saturating_mul(times));
+        self.most.set(most.max(self.most.get()));
     }
 
     /// Counts what takes longer than its steps say. Too much of it ends the script with its next step.

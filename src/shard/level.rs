@@ -23,7 +23,7 @@
 //! | 14 | entries of version 12; Lua without [quirks](crate::lua::Limits::has_quirks), by [`Grammar::Exact`](crate::lua::Grammar::Exact); a script's error is cut short; no PUBLISH in a read-only script; scripts need the right to read for HINCRBY and its kin; patterns of database 0 reach no other; RANDOMKEY passes over other databases; FLUSHDB of up to 100,000 keys is one entry; `ConfigCommand::RecoverFrom` |
 //! | 15 | entries of version 13; limits for the effort of an entry and of a command, for the nodes that an entry holds in memory, and for the elements of a RESTORE |
 //! | 16 | entries of version 14; an entry removes as many keys that are due as it sets deadlines, and a tick more than others; XPENDING looks up names only if it needs them |
-//! | 17 | `PeerMessage::Leads`; `Command::ServedSizes` |
+//! | 17 | entries of version 15; a script that removes many keys may run for longer; the order in which ZUNION and ZINTER add; `PeerMessage::Leads`; `Command::ServedSizes` |
 
 /// The newest level that this program knows.
 pub const LEVEL_NEWEST: u32 = 17;

@@ -52,6 +52,10 @@ impl<R: Rows> Keeper for Writing<'_, R> {
         self.machine.script_ended(effort, ran_away);
     }
 
+    fn keys(&self) -> u64 {
+        self.machine.buckets.keys()
+    }
+
     fn time(&self) -> UnixMillis {
         self.machine.meta.time
     }
@@ -91,6 +95,10 @@ impl<R: Rows> Keeper for Reading<'_, R> {
 
     fn ended(&self, effort: Cost, ran_away: bool) {
         self.machine.script_ended(effort, ran_away);
+    }
+
+    fn keys(&self) -> u64 {
+        self.machine.buckets.keys()
     }
 
     fn time(&self) -> UnixMillis {

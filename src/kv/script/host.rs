@@ -32,6 +32,12 @@ const RENEWED_LEVEL: u32 = 11;
 const ROOM_LEVEL: u32 = 13;
 /// From this one on a message counts as a write, as in Redis: a read may be repeated.
 const QUIET_LEVEL: u32 = 14;
+/// From this one on a script that clears up may run for longer: its limits count once more for each so many keys
+/// that the group has less, up to so many times. Job queues remove all old jobs in one script and their list last, so
+/// one that is ended never gets anywhere. And keys run out, so no endless loop earns much.
+const CLEARING_LEVEL: u32 = 17;
+const CLEARED_KEYS: u64 = 10_000;
+const TIMES_MAX: u64 = 10;
 
 /// See the module's first lines.
 pub(super) struct Redis<'a> {
@@ -46,6 +52,8 @@ pub(super) struct Redis<'a> {
     /// SELECT changes it until the script is over.
     database: u8,
     chance: Chance,
+    /// Of the group, when it began.
+    keys: u64,
     pub(super) speaks_resp3: Rc<Cell<bool>>,
     /// Messages for those who listen: sent when the script is over.
     pub(super) news: Vec<News>,
@@ -67,6 +75,7 @@ impl<'a> Redis<'a> {
         let speaks_resp3 = Rc::new(Cell::new(false));
         let (database, chance) = (eval.database, Chance::new(eval.random, 1));
         Self {
+            keys: keeper.keys(),
             keeper,
             is_read_only: eval.is_read_only || prepared.is_read_only,
             rights,
@@ -255,6 +264,10 @@ impl<'a> Redis<'a> {
             maker.meter.spend(decimal::cost(amount));
         }
         let reply = self.ask(&words, catches);
+        let cleared = self.keys.saturating_sub(self.keeper.keys());
+        if cleared >= CLEARED_KEYS && self.keeper.level() >= CLEARING_LEVEL {
+            maker.meter.prolong((1 + cleared / CLEARED_KEYS).min(TIMES_MAX));
+        }
         // An element of a reply is made twice: for the reply, and for Lua.
         let elements = words.len() + 2 * reply.as_ref().map_or(0, Reply::elements);
         maker.meter.spend(Cost::Elements(elements));

@@ -56,6 +56,8 @@ pub(in crate::kv) trait Keeper {
     fn effort(&mut self) -> u64;
     /// Hears what all of the script has taken, and whether it was ended for going beyond its limits.
     fn ended(&self, effort: Cost, ran_away: bool);
+    /// How many keys the group has.
+    fn keys(&self) -> u64;
     /// The time, which stands still meanwhile.
     fn time(&self) -> UnixMillis;
     /// Bytes that the script's reply may have.

@@ -17,6 +17,9 @@ use crate::kv::tree::Element;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
+/// From this feature level on scores are added from the smallest set on, as by Redis' `zunionInterDiffGenericCommand`.
+const SUMS_LEVEL: u32 = 17;
+
 #[derive(Clone, Copy, PartialEq)]
 enum Combine {
     Union,
@@ -262,9 +265,12 @@ fn each_combined(
     how: Combine,
     mut each: impl FnMut(Scored) -> bool,
 ) -> Result<(), Fault> {
-    let mut sizes = Vec::with_capacity(wanted.names.len());
+    let (mut sizes, mut lengths) = (Vec::new(), Vec::new());
     for name in wanted.names {
-        sizes.push(members_of(keys.open(name)?.0)?.map_or(0, Collection::bytes));
+        let (entry, ground) = keys.open(name)?;
+        let members = members_of(entry)?;
+        sizes.push(members.map_or(0, Collection::bytes));
+        lengths.push(members.filter(|_| ground.level() >= SUMS_LEVEL).map_or(0, Collection::len));
     }
     // Of the sets from which members may come.
     let bytes = match how {
@@ -298,7 +304,7 @@ fn each_combined(
             continue;
         }
         // Sums depend on their order.
-        scores.sort_unstable_by_key(|(at, _)| *at);
+        scores.sort_unstable_by_key(|(at, _)| (lengths[*at], *at));
         let add =
             |sum, (at, score): &(usize, f64)| Some(wanted.sum(sum, score * wanted.weights[*at]));
         if !each((member, scores.iter().fold(None, add).unwrap_or_default())) {

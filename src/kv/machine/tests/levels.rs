@@ -339,3 +339,35 @@ fn pending_entries_of_one_consumer_do_not_cost_the_names_of_all() {
         assert!(before == now && 2 * few < all, "{line}: {few} rows, {all} before");
     }
 }
+
+#[test]
+fn a_script_that_clears_up_may_run_for_longer() {
+    // About 1,200 steps for each key.
+    let clears =
+        "for key = 1, 20000 do for idle = 1, 1200 do end redis.call('DEL', key) end return 1";
+    let churns = "while true do redis.call('SET', 'new', 1) redis.call('DEL', 'new') \
+                  for idle = 1, 100000 do end redis.call('INCR', 'turns') end";
+    let [before, now] = [16, 17].map(|level| {
+        let mut replica = Replica::new();
+        let mut run = |text| replica.run_at(level, &parsed(&["EVAL", text, "0"]));
+        run("for key = 1, 20000 do redis.call('SET', key, 1) end");
+        run(churns);
+        (run(clears) == Reply::Integer(1), replica.read(&get("turns")))
+    });
+    assert_eq!((before.0, now.0), (false, true));
+    assert_eq!(before.1, now.1, "to remove what it has made earns nothing");
+}
+
+#[test]
+fn scores_are_added_from_the_smallest_set_on() {
+    let sums = [16, 17].map(|level| {
+        let mut replica = Replica::new();
+        for line in
+            ["ZADD a 0.1 m 0 x 0 y", "ZADD b 0.2 m 0 x", "ZADD c 0.3 m", "ZINTERSTORE d 3 a b c"]
+        {
+            replica.run_at(level, &words(line));
+        }
+        replica.read(&words("ZCOUNT d 0.6 0.6"))
+    });
+    assert_eq!(sums, [Reply::Integer(0), Reply::Integer(1)]);
+}

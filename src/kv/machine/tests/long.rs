@@ -136,7 +136,7 @@ const READS: &str = "
     ZMSCORE few 1 2; ZRANK few 1; ZREVRANK few 1; ZSCAN sorted 0 COUNT 400; ZSCAN few 0
     ZRANDMEMBER sorted; ZRANDMEMBER sorted 40 WITHSCORES; ZRANDMEMBER sorted -40
     ZUNION 4 sorted few none set WEIGHTS 0.1 0 3 -7 WITHSCORES; ZUNION 2 set sorted AGGREGATE MAX; ZUNION 1 none
-    ZINTER 3 sorted set places WEIGHTS 0.1 0.7 1e-9 WITHSCORES; ZINTER 3 set few set AGGREGATE MIN WITHSCORES
+    ZINTER 3 sorted places set WEIGHTS 0.1 1e-9 0.7 WITHSCORES; ZINTER 3 set few set AGGREGATE MIN WITHSCORES
     ZDIFF 3 sorted few set WITHSCORES; ZDIFF 2 few set WITHSCORES; ZDIFF 2 none set; ZDIFF 2 set set
     ZINTERCARD 2 set sorted; ZINTERCARD 2 set sorted LIMIT 5; ZINTERCARD 2 set none; ZUNION 2 set list
     SORT_RO list; SORT list DESC LIMIT 400 700; SORT list ALPHA DESC; SORT set BY none; SORT list LIMIT 0 0
