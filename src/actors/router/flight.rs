@@ -77,6 +77,8 @@ struct Inner {
     outgoing: BTreeMap<Destination, Vec<Unit>>,
     flush_scheduled: bool,
     sweeping: bool,
+    /// When the flights were looked through last, or began to be.
+    swept_at: MonoMillis,
     moving: Moving,
     /// Copies of what is shared, as of `revision`.
     revision: u64,
@@ -107,6 +109,8 @@ struct Flight {
     /// The group under whose session its writes were numbered.
     numbered: Option<GroupId>,
     deadline: MonoMillis,
+    /// By how much that was put off, milliseconds.
+    put_off: u64,
     place: Place,
     /// Where it was sent last.
     asked: Option<NodeId>,
@@ -184,6 +188,7 @@ impl Router {
             outgoing: BTreeMap::new(),
             flush_scheduled: false,
             sweeping: false,
+            swept_at: MonoMillis(0),
             moving: Moving::None,
             revision: 0,
             routing: None,
@@ -506,6 +511,7 @@ impl Inner {
             bytes,
             numbered: None,
             deadline: MonoMillis(now.0 + timeout_millis() + extra_millis(bytes) + rest),
+            put_off: 0,
             place: Place::Waiting(now),
             asked: None,
             open: 0,

@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a forwarded write may be retried and is remembered by its group, milliseconds of
 /// replicated time. Well above the router's own deadline, clocks that differ included.
-const REMEMBERED_MILLIS: u64 = 60_000;
+pub(super) const REMEMBERED_MILLIS: u64 = 60_000;
 
 /// See the module's first lines.
 #[derive(Debug)]

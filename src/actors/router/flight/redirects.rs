@@ -77,6 +77,7 @@ impl Inner {
                 observer: whole.observer,
                 numbered: whole.numbered,
                 deadline: whole.deadline,
+                put_off: whole.put_off,
                 place: whole.place,
                 asked: whole.asked,
                 open: whole.open,

@@ -3,6 +3,8 @@
 use super::{
     Destination, Inner, MOVING_MILLIS, Moving, Observer, Place, Router, extra_millis, not_done,
 };
+use crate::actors::router::sessions::REMEMBERED_MILLIS;
+use crate::limits::REQUEST_TIMEOUT;
 use crate::net::message::{Refusal, UnitId};
 use std::time::Duration;
 
@@ -14,6 +16,12 @@ const SWEEP_PANICKED: Duration = Duration::from_secs(1);
 const ANSWER_MILLIS: u64 = 2_000;
 /// An observer's read without an answer is put to the leader after this long, milliseconds.
 const OBSERVER_MILLIS: u64 = 500;
+/// A sweep that comes so much after the last shows that this process was held up, milliseconds.
+const HELD_UP_MILLIS: u64 = 2_000;
+/// A write is given so much more time for that at most, milliseconds: its group must still remember it.
+const PUT_OFF_MILLIS_MAX: u64 = 40_000;
+const _: () =
+    assert!(PUT_OFF_MILLIS_MAX + (REQUEST_TIMEOUT.as_millis() as u64) < REMEMBERED_MILLIS);
 
 impl Router {
     /// While a bucket is between two groups, nobody serves it: its units are looked after more often.
@@ -44,7 +52,7 @@ impl Router {
         if inner.sweeping || inner.flights.is_empty() {
             return;
         }
-        inner.sweeping = true;
+        (inner.sweeping, inner.swept_at) = (true, inner.shared.mono());
         drop(inner);
         let router = self.clone();
         tokio::task::spawn_local(async move {
@@ -77,6 +85,10 @@ impl Inner {
     pub(super) fn sweep(&mut self) {
         self.refresh();
         let now = self.shared.mono();
+        let gap = now.since(std::mem::replace(&mut self.swept_at, now));
+        if gap > HELD_UP_MILLIS {
+            self.put_off(gap);
+        }
         let mut late = Vec::new();
         let (mut due, mut slow) = (Vec::new(), Vec::new());
         for (id, flight) in &self.flights {
@@ -127,6 +139,17 @@ impl Inner {
             self.send(id, now);
         }
         self.flush();
+    }
+
+    /// Time in which nothing could be tried does not count: a paused Redis answers late, too.
+    pub(super) fn put_off(&mut self, millis: u64) {
+        for flight in self.flights.values_mut() {
+            let is_remembered = flight.put_off + millis <= PUT_OFF_MILLIS_MAX;
+            if flight.is_read || is_remembered {
+                flight.put_off += millis;
+                flight.deadline.0 += millis;
+            }
+        }
     }
 
     /// It is tried no more: say what is known.

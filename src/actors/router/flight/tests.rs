@@ -228,3 +228,17 @@ fn a_node_without_a_replica_does_not_take_itself_for_the_leader_for_ever() {
         assert_eq!(router.leader(group), Some(NodeId(2)));
     });
 }
+
+#[test]
+fn time_in_which_the_node_stood_still_does_not_count_while_a_write_is_remembered() {
+    actix_rt::System::new().block_on(async {
+        let router = router();
+        let (_ticket, unit) = submit(&router);
+        let mut inner = router.0.borrow_mut();
+        let first = inner.flights[&unit].deadline;
+        for (stood, later) in [(15_000, 15_000), (20_000, 35_000), (20_000, 35_000)] {
+            inner.put_off(stood);
+            assert_eq!(inner.flights[&unit].deadline.since(first), later);
+        }
+    });
+}
