@@ -231,6 +231,19 @@ fn waiting_outlives_the_leader() {
 }
 
 #[test]
+fn without_a_majority_a_worker_loses_its_connection_and_others_get_an_error() {
+    let cluster = Cluster::start_plain(gate::half());
+    let connect = || Client::connect_with(&cluster.plain(3), Duration::from_secs(60));
+    let (mut worker, mut other) = (connect().expect("it listens"), connect().expect("it listens"));
+    [1, 2].into_iter().for_each(|node| cluster.kill(node));
+    begin(&mut other, "RPOP jobs");
+    worker.send(b"PING\r\nBRPOP jobs 1\r\n").expect("it listens");
+    assert_eq!(next(&mut worker), "+PONG");
+    assert_eq!(worker.read().expect_err("no reply").kind(), ErrorKind::UnexpectedEof);
+    assert!(other.read().expect("a reply").is_error());
+}
+
+#[test]
 fn nothing_is_popped_for_who_went_while_the_command_was_held_up() {
     let cluster = Cluster::start_plain(gate::half());
     let leader = cluster.wait_until_settled().group(1).leader.expect("somebody leads");

@@ -6,6 +6,8 @@
 use super::{Batch, Connection, Inlet};
 use crate::actors::redis::output::Output;
 use crate::actors::redis::registry::{Blocked, Unblocked};
+use crate::actors::router::Mode;
+use crate::actors::tallies;
 use crate::kv::parse::resolve;
 use crate::kv::{Command, Reply, ReplyError, Words};
 use crate::net::message::{Outcome, UnitId};
@@ -37,7 +39,7 @@ impl Connection {
     ) -> io::Result<Reply> {
         let (began, since) = (Instant::now(), self.arrival());
         if let Some(trouble) = self.begin_now(batch, &mut words, output).await? {
-            return Ok(trouble.into());
+            return self.unless_unanswered(trouble.into(), output).await;
         }
         let patience = words.patience().filter(|millis| *millis > 0).unwrap_or(u64::MAX);
         let (entry, port) = (self.caller.entry.clone(), self.caller.port.clone());
@@ -60,7 +62,7 @@ impl Connection {
                     return Ok(reply);
                 }
                 if !matches!(reply, Reply::Nil | Reply::NilArray) {
-                    return Ok(reply);
+                    return self.unless_unanswered(reply, output).await;
                 }
                 blocked.iter().for_each(Blocked::resume);
             }
@@ -125,6 +127,23 @@ impl Connection {
                 }
             };
         }
+    }
+
+    /// A group that does not answer ends the connection, as a Redis would that is away. Workers connect again then,
+    /// but some take an error for the end (Celery, unless `broker_channel_error_retry` is set).
+    async fn unless_unanswered<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        reply: Reply,
+        output: &mut Output<'_, S>,
+    ) -> io::Result<Reply> {
+        let Reply::Error(error) = &reply else { return Ok(reply) };
+        if self.caller.mode() == Mode::Here || !["UNKNOWN", "CLUSTERDOWN"].contains(&&*error.code) {
+            return Ok(reply);
+        }
+        tallies::refused(&error.code);
+        tracing::debug!(client = %self.caller.entry.address, "a client that waits is let go: {error}");
+        output.write().await?;
+        Err(io::ErrorKind::ConnectionAborted.into())
     }
 
     /// Carries the command out once. The router may hold it for a whole election, so it is recalled
