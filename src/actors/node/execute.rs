@@ -25,8 +25,9 @@ pub(super) async fn execute(router: &Router, asks: Vec<Ask>) -> AdminResponse {
         let Some(bucket) = ask.command.bucket() else {
             return AdminResponse::Failed("a command without a key".into());
         };
-        // A node that does not know a command would stop at it.
-        if !ask.command.is_known(CHECKED_BY_CLIENTS) && !router.has(&ask.command).await {
+        // A node that does not know a command would stop at it. And those of a new cluster may hear of its level
+        // after the client has.
+        if !router.has(&ask.command).await && !ask.command.is_known(CHECKED_BY_CLIENTS) {
             let text = "the cluster does not have this command before `eraftctl upgrade`";
             return AdminResponse::Failed(text.into());
         }
