@@ -1,7 +1,7 @@
 //! A dump file: keys of several databases one after the other, each with its value, and a checksum behind them.
 
 use super::payload::CHECKSUM;
-use super::reader::skip_module;
+use super::reader::{read_value, skip_module};
 use super::source::{array, byte, number, text};
 use super::{LIBRARY, RdbError, Source, VERSION_NEWEST};
 use bytes::{Bytes, BytesMut};
@@ -14,6 +14,8 @@ const CHUNK_BYTES: usize = 256 * 1024;
 const SUM_BYTES: usize = 8;
 /// What Redis itself lets a string have.
 const TEXT_BYTES_MAX: u64 = 512 * 1024 * 1024;
+const AOF: &str =
+    "it is an append-only file, not a dump: take the file that Redis writes upon BGSAVE";
 
 /// See the module's first lines.
 pub struct DumpFile<R> {
@@ -27,6 +29,7 @@ pub struct DumpFile<R> {
     kept: Option<Vec<u8>>,
     kept_max: usize,
     database: u64,
+    stream_database: i32,
 }
 
 /// What stands next in a file.
@@ -87,6 +90,7 @@ impl<R: Read> DumpFile<R> {
             kept: None,
             kept_max: 0,
             database: 0,
+            stream_database: 0,
         };
         let head = match file.take(9) {
             Err(RdbError::Io(error)) if error.kind() == ErrorKind::UnexpectedEof => Bytes::new(),
@@ -100,9 +104,7 @@ impl<R: Read> DumpFile<R> {
                 return Ok(file);
             }
             (Some(_), _) => "it was written by a newer Redis than 7.4, whose format is not known",
-            (None, Some(b'*')) => {
-                "it is an append-only file, not a dump: take the file that Redis writes upon BGSAVE"
-            }
+            (None, Some(b'*')) => AOF,
             (None, Some(0x1f)) => "it is packed by gzip: unpack it first",
             _ => "it is no dump file of Redis",
         };
@@ -140,6 +142,23 @@ impl<R: Read> DumpFile<R> {
         self.version
     }
 
+    /// The database that is selected where the commands behind it begin; known with the first record. A Redis that
+    /// is a replica itself passes on what its master sends, and so begins with no SELECT.
+    pub fn stream_database(&self) -> i32 {
+        self.stream_database
+    }
+
+    /// Passes over a value of this type.
+    ///
+    /// # Errors
+    /// When the file is damaged or cannot be read.
+    pub fn skip(&mut self, kind: u8) -> Result<(), RdbError> {
+        match read_value(kind, self, &mut |_| Ok::<_, RdbError>(())) {
+            Ok(_) | Err(RdbError::Unsupported(_)) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Keeps a value of this type that is read from now on, if it is not more than this.
     pub fn keep(&mut self, most: usize, kind: u8) {
         (self.kept, self.kept_max) = (Some(vec![kind]), most);
@@ -164,8 +183,7 @@ impl<R: Read> DumpFile<R> {
                 252 => deadline = Some(i64::from_le_bytes(array(self)?)),
                 // Sizes of tables.
                 251 => drop((number(self)?, number(self)?)),
-                // Facts about the server that wrote it.
-                250 => drop((text(self)?, text(self)?)),
+                250 => self.take_fact()?,
                 // How often, and when, the next key was used.
                 249 => drop(byte(self)?),
                 248 => drop(number(self)?),
@@ -180,6 +198,17 @@ impl<R: Read> DumpFile<R> {
                 _ => return Err(RdbError::Damaged("something of no known kind stands among keys")),
             }
         }
+    }
+
+    /// About the server that wrote it; the names are those of Redis' `rdbSaveInfoAuxFields`.
+    fn take_fact(&mut self) -> Result<(), RdbError> {
+        let (name, value) = (text(self)?, text(self)?);
+        match (&name[..], str::from_utf8(&value).ok().and_then(|value| value.parse().ok())) {
+            (b"repl-stream-db", Some(database @ 0..)) => self.stream_database = database,
+            (b"aof-preamble" | b"aof-base", Some(1)) => return Err(RdbError::Unsupported(AOF)),
+            _ => {}
+        }
+        Ok(())
     }
 
     fn finish(&mut self) -> Result<(), RdbError> {

@@ -246,6 +246,8 @@ fn what_is_no_dump_file_is_told_so() {
         (b"", "no dump file"),
         (b"REDIS0099", "newer Redis"),
         (b"REDIS0009\0\x01a\x01b", "damage"),
+        (b"REDIS0009\0\x01a\x01b\xff12345678", "nothing was imported"),
+        (b"REDIS0009\xfa\x0caof-preamble\xc0\x01\xff\0\0\0\0\0\0\0\0*1", "append-only"),
         // A library without functions.
         (b"REDIS0011\xf5\x0f#!lua name=fun\n\xff\0\0\0\0\0\0\0\0", "No functions"),
     ] {

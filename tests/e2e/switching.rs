@@ -1,7 +1,7 @@
 //! An application moves in from a Redis that runs: `eraftctl import redis://…`.
 
-use std::io::{BufRead, BufReader, Read};
-use std::process::{Command, Stdio};
+use std::io::{BufRead, BufReader};
+use std::process::{Child, Command, Stdio};
 use std::thread;
 use std::time::Duration;
 
@@ -12,7 +12,10 @@ use crate::cluster::Cluster;
 use crate::dumps::{assert_told, client, fill};
 use crate::outside::{Redis, text};
 use crate::redis_random::command;
+use crate::reply::Reply;
+use crate::resp::Client;
 use crate::stop::Stop;
+use crate::talk::until;
 use crate::{ctl, gate, process};
 
 /// Writes to a Redis until it is told to end; how many commands that were.
@@ -32,26 +35,32 @@ fn write_on(address: &str, stop: &Stop) -> u64 {
     count
 }
 
+/// An import that has compared the keys, and what it has said until then.
+fn follow(cluster: &Cluster, redis: &Redis) -> (Child, Vec<String>) {
+    let url = format!("redis://{}", redis.address);
+    let mut import = Command::new(ctl::PROGRAM)
+        .args(["--dir", cluster.folder.to_str().expect("a plain name"), "import", &url])
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .expect("eraftctl starts");
+    let said = BufReader::new(import.stderr.as_mut().expect("it is piped"));
+    let lines = said.lines().map(|line| line.expect("text")).inspect(|line| println!("{line}"));
+    let told = lines.take_while(|line| !line.contains("the same")).collect();
+    (import, told)
+}
+
 #[test]
 fn a_running_redis_is_followed_until_the_application_switches() {
     let Some(redis) = Redis::start() else { return };
     let mut theirs = client(&redis.address);
     fill(&mut theirs, 3);
     let cluster = Cluster::start_plain(gate::half());
-    let (stop, url) = (Stop::new(), format!("redis://{}", redis.address));
+    let stop = Stop::new();
     let output = thread::scope(|scope| {
         let writing = scope.spawn(|| write_on(&redis.address, &stop));
         let ended = stop.at_end();
-        let mut import = Command::new(ctl::PROGRAM)
-            .args(["--dir", cluster.folder.to_str().expect("a plain name"), "import", &url])
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .expect("eraftctl starts");
-        let mut said = BufReader::new(import.stderr.take().expect("it is piped"));
-        let lines = said.by_ref().lines().map(|line| line.expect("text"));
-        let lines = lines.inspect(|line| println!("{line}"));
-        let told: Vec<String> = lines.take_while(|line| !line.contains("the same")).collect();
+        let (import, told) = follow(&cluster, &redis);
         drop(ended);
         assert!(writing.join().expect("it writes") > 100);
         assert!(told.iter().any(|line| line.contains("up to date")), "{told:?}");
@@ -77,4 +86,48 @@ fn a_running_redis_is_followed_until_the_application_switches() {
         }
         assert_told(&mut theirs, &mut ours);
     }
+}
+
+#[test]
+fn a_replica_is_followed_and_what_is_refused_is_made_up_for() {
+    let at_once = ["--repl-diskless-sync-delay", "0"];
+    let Some(master) = Redis::start_with(&at_once) else { return };
+    let Some(replica) = Redis::start_with(&at_once) else { return };
+    let (mut theirs, mut copy) = (client(&master.address), client(&replica.address));
+    assert!(copy.line(&format!("REPLICAOF {}", master.address.replace(':', " "))).is_ok());
+    for client in [&mut theirs, &mut copy] {
+        client.line("SELECT 3");
+    }
+    let mut is_copied = |theirs: &mut Client, mark: &str| {
+        until("the replica has it", || {
+            theirs.command(&["SET", "mark", mark]);
+            (copy.line("GET mark") == Reply::Bulk(mark.into())).then_some(())
+        })
+    };
+    theirs.command(&["SET", "{a}large", &"v".repeat(4 << 20)]);
+    is_copied(&mut theirs, "dumped");
+    // The master says SELECT to a new replica, and then no more.
+    is_copied(&mut theirs, "selected");
+    let cluster = Cluster::start();
+    let (import, _) = follow(&cluster, &replica);
+    // More than an entry may write, and a removal that overtakes; then keys of two groups.
+    theirs.line("MULTI");
+    for _ in 0..40 {
+        theirs.line("COPY {a}large {a}copy REPLACE");
+        theirs.line("INCR {a}count");
+    }
+    for line in
+        ["SET {a}gone 1", "DEL {a}gone", "EXEC", "RPUSH {a}list 1 2", "RPOPLPUSH {a}list {b}list"]
+    {
+        theirs.line(line);
+    }
+    is_copied(&mut theirs, "written");
+    process::signal(import.id(), Signal::SIGINT);
+    let output = import.wait_with_output().expect("it ends");
+    assert!(output.status.success(), "{}", text(&output));
+    assert!(text(&output).contains("3 keys may differ"), "{}", text(&output));
+    let mut ours = cluster.client(1);
+    assert_eq!(ours.line("DBSIZE"), Reply::Integer(0));
+    ours.line("SELECT 3");
+    assert_told(&mut theirs, &mut ours);
 }

@@ -6,6 +6,7 @@
 //! ```
 
 mod address;
+mod carry;
 mod compare;
 mod copy;
 mod receive;
@@ -18,20 +19,26 @@ use crate::args::Import;
 use crate::import::{Choice, Counts, Lapses, Opened, change_functions, conclude, load_opened, now};
 use crate::reach::{Reach, newest};
 pub(crate) use address::Address;
-use bytes::BytesMut;
+use bytes::{Bytes, BytesMut};
+use carry::carry;
 use compare::compare;
-use eraft::client::{Client, ClientError};
+use eraft::client::Client;
+use eraft::database::split;
 use eraft::kv::{Command, Reply, ReplyError};
 use eraft::limits::{BUCKETS, VALUE_BYTES_MAX};
 use eraft::net::resp::{Decoder, Limits};
+use eraft::rdb::{DumpFile, RdbError};
 use eraft::report::table::bytes;
+use eraft::text::{Lines, printable};
 use receive::{Received, receive};
 use serde_json::json;
 use spool::Spool;
+use std::fs::File;
+use std::io::Seek;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use stream::{Round, Stream};
+use stream::Stream;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -43,6 +50,8 @@ const CHUNK_BYTES: usize = 256 * 1024;
 const PAUSE: Duration = Duration::from_millis(2);
 /// How often it is said how far it is.
 const WORD: Duration = Duration::from_secs(10);
+/// How long nodes may take to say whether they have keys.
+const STATUS: Duration = Duration::from_secs(2);
 /// Refusals that are told one by one.
 const TOLD_MAX: u64 = 20;
 
@@ -57,6 +66,12 @@ pub(crate) async fn run(
     let table = newest(&client).await?;
     let has_one_group =
         table.data_groups().any(|(group, _)| table.bucket_count(group) == u32::from(BUCKETS));
+    if has_keys(reach).await {
+        say(
+            "the cluster has keys already. Those that this Redis does not have stay, also if it has deleted them \
+             since an earlier import: after one that broke off, begin with FLUSHALL here",
+        );
+    }
     let received = Arc::new(Received {
         spool: Spool::new()
             .map_err(|error| Trouble::new(format!("cannot make a file: {error}")))?,
@@ -68,6 +83,8 @@ pub(crate) async fn run(
     let own = (address.clone(), received.clone());
     let mut receiving = spawn_blocking(move || receive(&own.0, &own.1, sender));
     let Ok(dump) = dump.await else { return Err(ended(&mut receiving).await) };
+    let database = stream_database(&dump)
+        .map_err(|error| Trouble::new(format!("cannot read the dump of {address}: {error}")))?;
     let dump = Opened { file: dump, name: address.to_string() };
     let mut counts = Counts::default();
     let lapses = Arc::<Mutex<Lapses>>::default();
@@ -75,7 +92,7 @@ pub(crate) async fn run(
     let loaded = load_opened(reach, dump, choice, &mut counts).await;
     if loaded.is_err() || once {
         received.is_over.store(true, Relaxed);
-        return conclude(reach, &counts, &address.to_string(), loaded);
+        return conclude(reach, &counts, &address.to_string(), loaded.map_err(broken_off));
     }
     say(&counts.text(&address.to_string()));
     if counts.there > 0 {
@@ -87,21 +104,24 @@ pub(crate) async fn run(
     let mut following = Following {
         client,
         received: received.clone(),
-        stream: Stream::new(has_one_group),
+        stream: Stream::new(has_one_group, database),
         lapses: std::mem::take(&mut lapses.lock().expect("who held it has ended well")),
         decoder: Decoder::new(Limits { bulk_bytes_max: VALUE_BYTES_MAX, ..Limits::default() }),
         buffer: BytesMut::new(),
         taken: 0,
         commands: 0,
         refused: 0,
+        missed: 0,
     };
     let done = following.follow(address, &mut receiving).await;
     received.is_over.store(true, Relaxed);
-    done?;
-    following.copy_lapsed(address).await?;
+    done.map_err(broken_off)?;
+    following.copy_lapsed(address).await.map_err(broken_off)?;
     let Following { commands, refused, .. } = following;
     if reach.json {
         print_json(&json!({ "keys": counts.written, "commands": commands, "refused": refused }))?;
+    } else if refused > 0 || counts.answer().is_err() {
+        print(format!("{commands} commands followed"))?;
     } else {
         print(format!(
             "{commands} commands carried over: everything that was written there is here"
@@ -115,12 +135,33 @@ pub(crate) async fn run(
     counts.answer()
 }
 
-/// What goes together there.
-fn commands_of(command: &Command) -> &[Command] {
-    match command {
-        Command::Together { commands, .. } => commands,
-        _ => &[],
-    }
+/// As far as the nodes that answer know.
+async fn has_keys(reach: &Reach) -> bool {
+    let said = reach.statuses(reach.endpoints.clone(), Instant::now() + STATUS).await;
+    let mut groups =
+        said.into_iter().filter_map(|(_, said)| said.ok()).flat_map(|node| node.groups);
+    groups.any(|group| group.keys > 0)
+}
+
+fn stream_database(mut dump: &File) -> Result<i32, RdbError> {
+    let mut file = DumpFile::new(dump)?;
+    file.next_record()?;
+    dump.rewind()?;
+    Ok(file.stream_database())
+}
+
+/// What the Redis deletes from now on would stay here, so `--replace` is not enough.
+fn broken_off(trouble: Trouble) -> Trouble {
+    Trouble::new(format!("{trouble}. To begin anew, FLUSHALL here and import again"))
+}
+
+/// `a command on "a", "b"`.
+fn named(command: &Command) -> String {
+    let name = |key: &Bytes| match split(key) {
+        (0, key) => format!("\"{}\"", printable(key, Lines::Joined)),
+        (database, key) => format!("\"{}\" of database {database}", printable(key, Lines::Joined)),
+    };
+    format!("a command on {}", Vec::from_iter(command.stored_keys().iter().map(name)).join(", "))
 }
 
 /// Why the thread that receives has ended.
@@ -143,7 +184,10 @@ struct Following {
     /// Bytes that left the spool.
     taken: u64,
     commands: u64,
+    /// Commands that nothing makes up for.
     refused: u64,
+    /// And those whose keys are copied anew.
+    missed: u64,
 }
 
 impl Following {
@@ -231,7 +275,7 @@ impl Following {
                 Ok(Some(request)) => {
                     self.commands += 1;
                     if let Err(error) = self.stream.take(&request.arguments) {
-                        self.refuse(&request.arguments[0], &error);
+                        self.refuse(&printable(&request.arguments[0], Lines::Joined), &error);
                     }
                 }
                 Err(error) => {
@@ -242,13 +286,19 @@ impl Following {
         }
         for round in self.stream.rounds() {
             let began = now();
-            self.carry_out(round.clone()).await?;
+            let carried = carry(&self.client, round).await?;
             let times = [began, now()];
-            round.iter().for_each(|command| self.lapses.saw(command, times));
+            self.stream.has_one_group &= !carried.was_torn;
+            for (command, error) in carried.fates {
+                self.lapses.saw(&command, times);
+                if let Some(error) = error {
+                    self.miss(&command, &error);
+                }
+            }
         }
         for change in std::mem::take(&mut self.stream.functions) {
             if let Err(why) = change_functions(&self.client, change).await {
-                self.refuse(b"FUNCTION", &ReplyError::err(why));
+                self.refuse("FUNCTION", &ReplyError::err(why));
             }
         }
         Ok(count > 0)
@@ -260,55 +310,32 @@ impl Following {
         if keys.is_empty() {
             return Ok(());
         }
-        say(&format!("{} keys may have expired here too early, and are copied anew", keys.len()));
+        say(&format!("{} keys may differ, and are copied anew", keys.len()));
         let (sender, mut rounds) = mpsc::channel(1);
         let take = move |round| sender.blocking_send(round).is_ok();
         let copying = spawn_blocking(move || copy::copy(&address, &keys, take));
         while let Some(round) = rounds.recv().await {
-            self.carry_out(round).await?;
+            for (command, error) in carry(&self.client, round).await?.fates {
+                if let Some(error) = error {
+                    self.refuse(&named(&command), &error);
+                }
+            }
         }
         copying.await.map_err(|error| Trouble::new(error.to_string()))?
     }
 
-    async fn carry_out(&mut self, round: Round) -> Result<(), Trouble> {
-        let whole: Vec<_> = round.iter().map(|command| commands_of(command).to_vec()).collect();
-        for (result, commands) in self.client.execute_all(round).await.into_iter().zip(whole) {
-            let belong_apart = matches!(
-                &result,
-                Err(ClientError::Rejected(error)) if error.code == "CROSSSLOT"
-            );
-            if belong_apart && commands.len() > 1 {
-                for command in commands {
-                    let result = self.client.execute(command).await;
-                    self.judge(result)?;
-                }
-            } else {
-                self.judge(result)?;
-            }
+    fn miss(&mut self, command: &Command, error: &ReplyError) {
+        self.lapses.missed(command);
+        self.missed += 1;
+        if self.missed <= TOLD_MAX {
+            say(&format!("{} is made up for at the end; it was refused: {error}", named(command)));
         }
-        Ok(())
     }
 
-    fn judge(&mut self, result: Result<Reply, ClientError>) -> Result<(), Trouble> {
-        match result {
-            Ok(Reply::Array(replies)) => {
-                for reply in replies {
-                    if let Reply::Error(error) = reply {
-                        self.refuse(b"a command", &error);
-                    }
-                }
-            }
-            Ok(_) => {}
-            Err(ClientError::Rejected(error)) => self.refuse(b"a command", &error),
-            Err(error) => return Err(Trouble::new(format!("{error}; begin anew with --replace"))),
-        }
-        Ok(())
-    }
-
-    fn refuse(&mut self, name: &[u8], error: &ReplyError) {
+    fn refuse(&mut self, what: &str, error: &ReplyError) {
         self.refused += 1;
         if self.refused <= TOLD_MAX {
-            say(&format!("{} was refused: {error}", String::from_utf8_lossy(name)));
+            say(&format!("{what} was refused: {error}"));
         }
     }
 }

@@ -17,7 +17,7 @@ use crate::progress::Progress;
 use crate::reach::{Reach, newest};
 use eraft::client::{Client, ClientError};
 use eraft::kv::{Command, Reply};
-use eraft::rdb::DumpFile;
+use eraft::rdb::{DumpFile, RdbError, Record};
 pub(crate) use functions::change_functions;
 pub(crate) use keys::Choice;
 use keys::Reader;
@@ -38,8 +38,32 @@ const BATCHES_MAX: usize = 8;
 pub(crate) async fn run(reach: &Reach, import: &Import) -> Result<Answer, Trouble> {
     let mut counts = Counts::default();
     let choice = Choice { replaces: import.replace, ..Choice::default() };
+    let name = import.file.display().to_string();
+    // A pipe can be read only once.
+    if import.file.is_file() {
+        check(&import.file).map_err(|error| match error {
+            RdbError::Unsupported(why) => Trouble::new(format!("cannot read {name}: {why}")),
+            error => Trouble::new(format!(
+                "{name} is damaged or cannot be read, and nothing was imported: {error}"
+            )),
+        })?;
+    }
     let loaded = load(reach, &import.file, choice, &mut counts).await;
-    conclude(reach, &counts, &import.file.display().to_string(), loaded)
+    conclude(reach, &counts, &name, loaded)
+}
+
+/// Reads all of a file: only its end tells whether any value is damaged.
+fn check(path: &Path) -> Result<(), RdbError> {
+    let file = File::open(path)?;
+    let mut progress = Progress::new(file.metadata()?.len());
+    let mut file = DumpFile::new(file)?;
+    while let Some(record) = file.next_record()? {
+        if let Record::Key { kind, .. } = record {
+            file.skip(kind)?;
+        }
+        progress.tell(file.position(), "checking the file");
+    }
+    Ok(())
 }
 
 /// Says what became of the keys, if anything did, and whether all are there.
@@ -72,7 +96,11 @@ pub(crate) async fn load(
     let name = path.display().to_string();
     let file = File::open(path);
     let file = file.map_err(|error| Trouble::new(format!("cannot read {name}: {error}")))?;
-    load_opened(reach, Opened { file, name }, choice, counts).await
+    let loaded = load_opened(reach, Opened { file, name }, choice, counts).await;
+    loaded.map_err(|trouble| match counts.written {
+        0 => trouble,
+        _ => Trouble::new(format!("{trouble}. Say it again with --replace to begin anew")),
+    })
 }
 
 /// The same of a file that is open.
@@ -175,7 +203,7 @@ impl<'a> Loading<'a> {
             Err(ClientError::Rejected(error)) => self.counts.refuse(format!("{name}: {error}")),
             Err(error) => {
                 return Err(Trouble::new(format!(
-                    "stopped at {name}: {error}; {} keys are written. Say it again with --replace to begin anew",
+                    "stopped at {name}: {error}; {} keys are written",
                     self.counts.written
                 )));
             }

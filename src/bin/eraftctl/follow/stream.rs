@@ -24,7 +24,7 @@ pub(super) type Round = Vec<Command>;
 /// See the module's first lines.
 #[derive(Default)]
 pub(super) struct Stream {
-    has_one_group: bool,
+    pub(super) has_one_group: bool,
     database: i32,
     /// Between MULTI and EXEC.
     transaction: Option<Vec<Command>>,
@@ -38,8 +38,15 @@ pub(super) struct Stream {
 
 impl Stream {
     /// For a cluster in which one group has all keys, or one in which that may be otherwise.
-    pub(super) fn new(has_one_group: bool) -> Self {
-        Self { has_one_group, ..Self::default() }
+    pub(super) fn new(has_one_group: bool, database: i32) -> Self {
+        Self { has_one_group, database, ..Self::default() }
+    }
+
+    /// The rounds for commands that cannot go together.
+    pub(super) fn apart(commands: Vec<Command>) -> Vec<Round> {
+        let mut stream = Self::default();
+        commands.into_iter().for_each(|command| stream.add(vec![command]));
+        stream.rounds()
     }
 
     /// The next command; an error if it cannot be carried over.
@@ -93,7 +100,7 @@ impl Stream {
     }
 
     /// Adds commands between which nothing may come, if they are on one bucket.
-    fn add(&mut self, mut commands: Vec<Command>) {
+    fn add(&mut self, commands: Vec<Command>) {
         if commands.is_empty() {
             return;
         }
@@ -111,19 +118,12 @@ impl Stream {
             return;
         }
         self.end_round();
-        let one = if commands.len() == 1 { commands.pop() } else { Some(together(commands)) };
-        self.rounds.push(one.into_iter().collect());
+        self.rounds.push(vec![as_one(commands)]);
     }
 
     fn end_round(&mut self) {
         (self.count, self.bytes) = (0, 0);
-        let open = std::mem::take(&mut self.open).into_values();
-        let round: Round = open
-            .map(|mut commands| match commands.len() {
-                1 => commands.remove(0),
-                _ => together(commands),
-            })
-            .collect();
+        let round: Round = std::mem::take(&mut self.open).into_values().map(as_one).collect();
         if !round.is_empty() {
             self.rounds.push(round);
         }
@@ -149,8 +149,11 @@ fn without_limit(words: &[Bytes]) -> Option<Vec<Bytes>> {
     }
 }
 
-fn together(commands: Vec<Command>) -> Command {
-    Command::Together { watched: Vec::new(), commands }
+pub(super) fn as_one(mut commands: Vec<Command>) -> Command {
+    match commands.len() {
+        1 => commands.remove(0),
+        _ => Command::Together { watched: Vec::new(), commands },
+    }
 }
 
 #[cfg(test)]
@@ -159,7 +162,7 @@ mod tests {
 
     /// How many commands each part of each round has, in order of size.
     fn rounds(lines: &[&str]) -> Vec<Vec<usize>> {
-        rounds_of(Stream::new(false), lines)
+        rounds_of(Stream::default(), lines)
     }
 
     fn rounds_of(mut stream: Stream, lines: &[&str]) -> Vec<Vec<usize>> {
@@ -189,7 +192,7 @@ mod tests {
         assert_eq!(rounds(&["MULTI", "INCR a", "INCR b", "EXEC", "INCR a"]), [vec![2], vec![1]]);
         assert_eq!(rounds(&["MULTI", "EXEC"]), Vec::<Vec<usize>>::new());
         assert_eq!(rounds(&["DEL a b", "INCR a"]), [[1, 2]], "nobody sees the order of these");
-        assert_eq!(rounds_of(Stream::new(true), &["INCR b", "RENAME a b", "INCR a"]), [[3]]);
+        assert_eq!(rounds_of(Stream::new(true, 0), &["INCR b", "RENAME a b", "INCR a"]), [[3]]);
         let many: Vec<String> = (0..3_000).map(|n| format!("SET {n} v")).collect();
         let many: Vec<&str> = many.iter().map(String::as_str).collect();
         assert_eq!(rounds(&many).len(), 12);

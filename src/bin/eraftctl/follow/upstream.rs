@@ -7,7 +7,7 @@ use eraft::kv::Reply;
 use eraft::net::resp::{Incoming, ReplyDecoder, encode_request};
 use std::io::{self, ErrorKind, Read, Write};
 use std::net::TcpStream;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// Redis' own limit of a string, and room for others beside it.
 const REPLY_BYTES_MAX: usize = 1024 * 1024 * 1024;
@@ -21,6 +21,8 @@ pub(super) struct Upstream {
     /// What has come and is not taken yet.
     buffer: BytesMut,
     name: String,
+    /// When something came last.
+    heard: Instant,
 }
 
 impl Upstream {
@@ -33,7 +35,7 @@ impl Upstream {
         });
         let stream = connected
             .map_err(|error| Trouble::new(format!("cannot reach {name}: {error}; does it run?")))?;
-        let mut upstream = Self { stream, buffer: BytesMut::new(), name };
+        let mut upstream = Self { stream, buffer: BytesMut::new(), name, heard: Instant::now() };
         if !address.password.is_empty() {
             let (user, password) = (&*address.user, &*address.password);
             let words = [&b"AUTH"[..], user, password];
@@ -98,6 +100,7 @@ impl Upstream {
                 Err(error) => return Err(self.lost(&error)),
                 Ok(count) => {
                     self.buffer.extend_from_slice(&chunk[..count]);
+                    self.heard = Instant::now();
                     return Ok(());
                 }
             }
@@ -139,7 +142,10 @@ impl Upstream {
             wait(&self.stream, SILENCE).map_err(|error| self.lost(&error))?;
             if let Err(error) = seen {
                 return match error.kind() {
-                    ErrorKind::WouldBlock | ErrorKind::TimedOut | ErrorKind::Interrupted => {
+                    ErrorKind::Interrupted => Ok(None),
+                    ErrorKind::WouldBlock | ErrorKind::TimedOut
+                        if self.heard.elapsed() < SILENCE =>
+                    {
                         Ok(None)
                     }
                     _ => Err(self.lost(&error)),

@@ -87,18 +87,18 @@ impl Reader {
     fn read_key(&mut self, name: Named, deadline: Option<i64>, kind: u8) -> Result<(), Stop> {
         let wanted = &self.choice.buckets;
         if wanted.as_ref().is_some_and(|wanted| !wanted.contains(&bucket_of(&name.name))) {
-            return self.skip(kind);
+            return Ok(self.file.skip(kind)?);
         }
         // Numbers and lengths take a few bytes more than they do in our parts.
         self.file.keep(4 * WHOLE_BYTES_MAX, kind);
         if let Some(why) = obstacle(&name) {
-            self.skip(kind)?;
+            self.file.skip(kind)?;
             return self.say(Step::Refused(format!("{name}: {why}")));
         }
         if let Some(deadline) = deadline {
             self.choice.note(&name, Fleeting::Key, deadline);
             if deadline <= now() {
-                self.skip(kind)?;
+                self.file.skip(kind)?;
                 return self.say(Step::Expired);
             }
         }
@@ -129,13 +129,6 @@ impl Reader {
             (Err(stop), _) => return Err(stop),
         };
         self.say(Step::Refused(format!("{name}: {refusal}")))
-    }
-
-    fn skip(&mut self, kind: u8) -> Result<(), Stop> {
-        match read_value(kind, &mut self.file, &mut |_| Ok::<_, RdbError>(())) {
-            Ok(_) | Err(RdbError::Unsupported(_)) => Ok(()),
-            Err(error) => Err(error.into()),
-        }
     }
 
     fn add(&mut self, name: Named, command: Command) -> Result<(), Stop> {

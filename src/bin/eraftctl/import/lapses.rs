@@ -3,7 +3,7 @@
 //! A replica of Redis lets nothing expire by itself; this cluster does. The import runs behind, so a key can
 //! be gone here before the command comes that prolongs it, and what follows then makes a part of it. So all
 //! deadlines are remembered. A key that is written after its deadline, though Redis has not deleted it, is copied anew
-//! when the application has stopped.
+//! when the application has stopped; so is one on which a command was refused here.
 
 use bytes::Bytes;
 use eraft::kv::{Command, Condition, Deadline, Expiry, GetExpiry, Words};
@@ -50,9 +50,6 @@ impl Lapses {
 
     /// A command was carried out between these two times.
     pub(crate) fn saw(&mut self, command: &Command, [began, ended]: [i64; 2]) {
-        if let Command::Together { commands, .. } = command {
-            return commands.iter().for_each(|command| self.saw(command, [began, ended]));
-        }
         let keys = command.stored_keys();
         match command {
             // Nothing of before counts.
@@ -77,6 +74,11 @@ impl Lapses {
             Command::Words(words) => self.saw_words(key, words, began),
             _ => {}
         }
+    }
+
+    /// A command was carried out there, and not here.
+    pub(crate) fn missed(&mut self, command: &Command) {
+        self.lapsed.extend(command.stored_keys().iter().map(|key| Bytes::copy_from_slice(key)));
     }
 
     /// Redis tells its replicas of deadlines of fields by HPEXPIREAT alone.

@@ -1,0 +1,110 @@
+//! Brings rounds into the cluster. What goes together shares one budget there, so some of it may have to be sent again.
+
+use super::stream::{Round, Stream, as_one};
+use crate::answer::Trouble;
+use eraft::client::{Client, ClientError};
+use eraft::kv::{Command, Reply, ReplyError};
+use std::collections::{BTreeSet, VecDeque};
+
+/// So often in a row commands are sent again of which none was taken: others fill the entries that they get into.
+const IN_VAIN_MAX: u32 = 20;
+
+/// A command, and why it was not carried out.
+pub(super) type Fate = (Command, Option<ReplyError>);
+
+/// What became of a round.
+#[derive(Default)]
+pub(super) struct Carried {
+    /// Those of each key in their order.
+    pub(super) fates: Vec<Fate>,
+    /// Keys that were sent together are in several groups.
+    pub(super) was_torn: bool,
+}
+
+pub(super) async fn carry(client: &Client, round: Round) -> Result<Carried, Trouble> {
+    let (mut carried, mut rounds) = (Carried::default(), VecDeque::from([round]));
+    while let Some(round) = rounds.pop_front() {
+        for (result, command) in client.execute_all(round.clone()).await.into_iter().zip(round) {
+            let commands = match command {
+                Command::Together { commands, .. } => commands,
+                command => vec![command],
+            };
+            let is_torn =
+                matches!(&result, Err(ClientError::Rejected(error)) if error.code == "CROSSSLOT");
+            if is_torn && commands.len() > 1 {
+                // Its round has nothing else.
+                carried.was_torn = true;
+                rounds.extend(Stream::apart(commands));
+                continue;
+            }
+            let errors = errors(result, commands.len())?;
+            let mut fates = Vec::from_iter(commands.into_iter().zip(errors));
+            send_again(client, &mut fates).await?;
+            carried.fates.extend(fates);
+        }
+    }
+    Ok(carried)
+}
+
+/// Of so many commands that went as one.
+fn errors(
+    result: Result<Reply, ClientError>,
+    count: usize,
+) -> Result<Vec<Option<ReplyError>>, Trouble> {
+    let error = |reply| if let Reply::Error(error) = reply { Some(error) } else { None };
+    match result {
+        Ok(Reply::Array(replies)) if count > 1 => Ok(replies.into_iter().map(error).collect()),
+        Ok(_) => Ok(vec![None; count]),
+        Err(ClientError::Rejected(error)) => Ok(vec![Some(error); count]),
+        Err(error) => Err(Trouble::new(error.to_string())),
+    }
+}
+
+async fn send_again(client: &Client, fates: &mut [Fate]) -> Result<(), Trouble> {
+    let (mut places, mut in_vain) = (repeatable(fates), 0);
+    while !places.is_empty() && in_vain < IN_VAIN_MAX {
+        let again = as_one(places.iter().map(|place| fates[*place].0.clone()).collect());
+        for (place, error) in places.iter().zip(errors(client.execute(again).await, places.len())?)
+        {
+            fates[*place].1 = error;
+        }
+        let before = std::mem::replace(&mut places, repeatable(fates));
+        in_vain = if places.len() < before.len() { 0 } else { in_vain + 1 };
+    }
+    Ok(())
+}
+
+/// The places of those that found no room, and were not overtaken on any key: removals need none.
+fn repeatable(fates: &[Fate]) -> Vec<usize> {
+    let found_no_room = |(_, error): &Fate| error.as_ref().is_some_and(|it| it.code == "TRYAGAIN");
+    let first = fates.iter().position(found_no_room).unwrap_or(fates.len());
+    let (mut places, mut overtaken) = (Vec::new(), BTreeSet::new());
+    for (place, fate) in fates.iter().enumerate().skip(first).rev() {
+        let keys = fate.0.stored_keys();
+        if fate.1.is_none() {
+            overtaken.extend(keys);
+        } else if found_no_room(fate) && !keys.iter().any(|key| overtaken.contains(key)) {
+            places.push(place);
+        }
+    }
+    places.reverse();
+    places
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use bytes::Bytes;
+
+    #[test]
+    fn what_found_no_room_is_sent_again_unless_it_was_overtaken() {
+        let fate = |(key, code): (&'static str, &'static str)| {
+            let error = (!code.is_empty()).then(|| ReplyError::new(code, "no"));
+            (Command::Del { keys: vec![Bytes::from(key)] }, error)
+        };
+        let no_room = "TRYAGAIN";
+        let all =
+            [("a", ""), ("a", no_room), ("b", no_room), ("c", "ERR"), ("b", ""), ("b", no_room)];
+        assert_eq!(repeatable(&all.map(fate)), [1, 5]);
+    }
+}
