@@ -125,7 +125,7 @@ fn a_replica_is_followed_and_what_is_refused_is_made_up_for() {
     process::signal(import.id(), Signal::SIGINT);
     let output = import.wait_with_output().expect("it ends");
     assert!(output.status.success(), "{}", text(&output));
-    assert!(text(&output).contains("3 keys may differ"), "{}", text(&output));
+    assert!(text(&output).contains("2 keys may differ"), "{}", text(&output));
     let mut ours = cluster.client(1);
     assert_eq!(ours.line("DBSIZE"), Reply::Integer(0));
     ours.line("SELECT 3");
