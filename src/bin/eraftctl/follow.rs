@@ -27,14 +27,11 @@ use eraft::database::split;
 use eraft::kv::{Command, Reply, ReplyError};
 use eraft::limits::{BUCKETS, VALUE_BYTES_MAX};
 use eraft::net::resp::{Decoder, Limits};
-use eraft::rdb::{DumpFile, RdbError};
 use eraft::report::table::bytes;
 use eraft::text::{Lines, printable};
 use receive::{Received, receive};
 use serde_json::json;
 use spool::Spool;
-use std::fs::File;
-use std::io::Seek;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
@@ -69,7 +66,7 @@ pub(crate) async fn run(
     if has_keys(reach).await {
         say(
             "the cluster has keys already. Those that this Redis does not have stay, also if it has deleted them \
-             since an earlier import: after one that broke off, begin with FLUSHALL here",
+             since an earlier import: after one that broke off, remove its keys first",
         );
     }
     let received = Arc::new(Received {
@@ -82,9 +79,7 @@ pub(crate) async fn run(
     let (sender, dump) = oneshot::channel();
     let own = (address.clone(), received.clone());
     let mut receiving = spawn_blocking(move || receive(&own.0, &own.1, sender));
-    let Ok(dump) = dump.await else { return Err(ended(&mut receiving).await) };
-    let database = stream_database(&dump)
-        .map_err(|error| Trouble::new(format!("cannot read the dump of {address}: {error}")))?;
+    let Ok((dump, database)) = dump.await else { return Err(ended(&mut receiving).await) };
     let dump = Opened { file: dump, name: address.to_string() };
     let mut counts = Counts::default();
     let lapses = Arc::<Mutex<Lapses>>::default();
@@ -92,7 +87,8 @@ pub(crate) async fn run(
     let loaded = load_opened(reach, dump, choice, &mut counts).await;
     if loaded.is_err() || once {
         received.is_over.store(true, Relaxed);
-        return conclude(reach, &counts, &address.to_string(), loaded.map_err(broken_off));
+        let loaded = if counts.written > 0 { loaded.map_err(broken_off) } else { loaded };
+        return conclude(reach, &counts, &address.to_string(), loaded);
     }
     say(&counts.text(&address.to_string()));
     if counts.there > 0 {
@@ -143,16 +139,11 @@ async fn has_keys(reach: &Reach) -> bool {
     groups.any(|group| group.keys > 0)
 }
 
-fn stream_database(mut dump: &File) -> Result<i32, RdbError> {
-    let mut file = DumpFile::new(dump)?;
-    file.next_record()?;
-    dump.rewind()?;
-    Ok(file.stream_database())
-}
-
 /// What the Redis deletes from now on would stay here, so `--replace` is not enough.
 fn broken_off(trouble: Trouble) -> Trouble {
-    Trouble::new(format!("{trouble}. To begin anew, FLUSHALL here and import again"))
+    Trouble::new(format!(
+        "{trouble}. To begin anew, remove what was imported (FLUSHALL, if that is all) and import again"
+    ))
 }
 
 /// `a command on "a", "b"`.

@@ -5,6 +5,7 @@ use super::spool::{Spool, nameless};
 use super::upstream::Upstream;
 use crate::answer::{Trouble, say};
 use crate::progress::Progress;
+use eraft::rdb::{DumpFile, RdbError};
 use eraft::report::table::bytes;
 use std::fs::File;
 use std::io::{self, Seek, Write};
@@ -32,11 +33,11 @@ fn local(error: io::Error) -> Trouble {
     Trouble::new(format!("cannot keep what comes: {error}; TMPDIR names the place for it"))
 }
 
-/// Asks for everything, hands the dump over, and goes on until nobody wants any more.
+/// Asks for everything, hands the dump over with the database in which commands begin, and goes on until nobody wants any more.
 pub(super) fn receive(
     address: &Address,
     received: &Arc<Received>,
-    dump: oneshot::Sender<File>,
+    dump: oneshot::Sender<(File, i32)>,
 ) -> Result<(), Trouble> {
     let mut upstream = Upstream::connect(address)?;
     // Without the word `eof` the dump comes with its length.
@@ -54,8 +55,10 @@ pub(super) fn receive(
         return Err(upstream.trouble(format_args!("instead of its dump it sends {line}")));
     };
     let file = take_dump(&mut upstream, length)?;
+    let database = stream_database(&file);
+    let database = database.map_err(|why| upstream.trouble(format_args!("its dump: {why}")))?;
     // Whoever wanted it may have given up.
-    let _ = dump.send(file);
+    let _ = dump.send((file, database));
     let mut told = Instant::now();
     while !received.is_over.load(Relaxed) {
         if let Some(chunk) = upstream.soon(WAIT)? {
@@ -83,4 +86,11 @@ fn take_dump(upstream: &mut Upstream, length: u64) -> Result<File, Trouble> {
     }
     file.rewind().map_err(local)?;
     Ok(file)
+}
+
+fn stream_database(mut dump: &File) -> Result<i32, RdbError> {
+    let mut file = DumpFile::new(dump)?;
+    file.next_record()?;
+    dump.rewind()?;
+    Ok(file.stream_database())
 }
