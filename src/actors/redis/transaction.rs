@@ -161,7 +161,7 @@ impl Transaction {
             queue.kept_bytes += rights.map_or(0, Rights::bytes) * MEMORY_PER_BYTE_OF_RIGHTS;
         }
         if queue.kept_bytes > KEPT_BYTES_MAX {
-            return Err(ReplyError::err("the transaction is too large: send it in parts"));
+            return Err(too_large());
         }
         queue.words.extend(found.map(|found| (found, words.to_vec())));
         Ok(parsed)
@@ -194,13 +194,19 @@ impl Transaction {
     }
 }
 
+fn too_large() -> ReplyError {
+    ReplyError::err("the transaction is too large: send it in parts")
+}
+
 impl Queue {
     fn push(&mut self, parsed: Parsed) -> Result<(), ReplyError> {
-        self.weigh(match &parsed {
-            Parsed::Answer(reply) => reply.bytes(),
-            Parsed::Publish(news) => news.channel.len() + news.payload.len(),
-            _ => 0,
-        })?;
+        match &parsed {
+            Parsed::Answer(reply) => self.weigh(reply.bytes())?,
+            Parsed::Publish(news) => self.weigh(news.channel.len() + news.payload.len())?,
+            Parsed::Connection(_) | Parsed::Server(_) => self.weigh(0)?,
+            // They are weighed as they are added.
+            _ => {}
+        }
         let shape = match parsed {
             Parsed::Data(command) => {
                 self.add(command)?;
@@ -246,7 +252,7 @@ impl Queue {
     fn weigh(&mut self, bytes: usize) -> Result<(), ReplyError> {
         self.bytes += bytes + 64;
         if self.bytes > limits::ENTRY_BYTES_MAX / 2 {
-            return Err(ReplyError::err("the transaction is too large"));
+            return Err(too_large());
         }
         Ok(())
     }
