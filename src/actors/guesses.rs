@@ -34,10 +34,10 @@ impl Guesses {
         self.get(group, info).node
     }
 
-    /// Whom to name to clients: who says so itself. One slow answer does not change that.
-    pub(crate) fn named(&self, group: GroupId, info: &GroupInfo) -> NodeId {
+    /// Who says that it leads. One slow answer does not change that.
+    pub(crate) fn claimant(&self, group: GroupId) -> Option<NodeId> {
         let claims = self.claims.read().unwrap_or_else(PoisonError::into_inner);
-        claims.get(&group).map_or_else(|| self.leader(group, info), |(_, node)| *node)
+        claims.get(&group).map(|(_, node)| *node)
     }
 
     /// A node leads these groups, and no others.
@@ -144,17 +144,17 @@ mod tests {
         let info = info(vec![NodeId(1), NodeId(2), NodeId(3)], NodeId(1));
         let claim =
             |era, term| [Claim { group, era: Era { number: era, mark: 0 }, term: Term(term) }];
-        let both = || (guesses.named(group, &info).0, guesses.leader(group, &info).0);
+        let both = || (guesses.claimant(group).map(|it| it.0), guesses.leader(group, &info).0);
         guesses.hear(NodeId(2), &claim(0, 5));
         guesses.hear(NodeId(1), &claim(0, 4));
-        assert_eq!(both(), (2, 2), "one that is cut off does not know better yet");
+        assert_eq!(both(), (Some(2), 2), "one that is cut off does not know better yet");
         guesses.wrong(group, &info, NodeId(2), None);
-        assert_eq!(both(), (2, 3));
+        assert_eq!(both(), (Some(2), 3));
         guesses.hear(NodeId(2), &[]);
-        assert_eq!(both(), (3, 3));
+        assert_eq!(both(), (None, 3));
         guesses.hear(NodeId(3), &claim(0, 6));
         guesses.hear(NodeId(1), &claim(1, 2));
-        assert_eq!(both(), (1, 1), "the group was recovered");
+        assert_eq!(both(), (Some(1), 1), "the group was recovered");
     }
 
     #[test]

@@ -26,10 +26,11 @@ use crate::kv::{Reply, ReplyError};
 use crate::limits;
 use crate::net::message::{Answer, Outcome, PeerMessage};
 use crate::net::quic::SendError;
+use crate::raft::quorum::majority;
 use crate::shard::{ClusterView, GroupState, PACKED_LEVEL, Routing};
 use crate::time::{MonoMillis, UnixMillis};
 use nix::time::{ClockId, clock_gettime};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, MutexGuard, PoisonError, RwLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -299,13 +300,18 @@ impl Shared {
         };
         let mut groups: BTreeMap<GroupId, GroupState> =
             self.replicas().iter().map(|(group, replica)| (*group, state(replica))).collect();
+        let alive: BTreeSet<_> = self.peers.connected().into_iter().collect();
+        let guesses = &self.finding.guesses;
         for (group, info) in &table.groups {
             let state = groups.entry(*group).or_default();
             if !info.replicas.contains(&self.node) && state.leader != Some(self.node) {
-                state.leader = Some(self.finding.guesses.named(*group, info));
+                // Nodes of earlier releases claim nothing.
+                let there = info.replicas.iter().filter(|node| alive.contains(node)).count();
+                let may_lead = there >= majority(info.replicas.len());
+                let guess = || may_lead.then(|| guesses.leader(*group, info));
+                state.leader = guesses.claimant(*group).or_else(guess);
             }
         }
-        let alive = self.peers.connected().into_iter().collect();
         Some(ClusterView::new(table, self.node, alive, groups))
     }
 

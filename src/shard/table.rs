@@ -308,6 +308,13 @@ impl Table {
         self.owners.ranges_of(group, Bounds::Desired).iter().map(|range| range.count()).sum()
     }
 
+    /// The groups that own buckets or are to get some. Others may be away, and no key is missed.
+    #[must_use]
+    pub fn needed_groups(&self) -> BTreeSet<GroupId> {
+        let owners = self.owners.runs().iter().map(|run| run.owner);
+        owners.flat_map(|it| [it.desired, it.actual.map(|actual| actual.group)]).flatten().collect()
+    }
+
     /// The bytes of the table, with their format.
     #[must_use]
     pub fn encode(&self) -> Vec<u8> {

@@ -249,7 +249,10 @@ fn a_node_without_a_replica_names_the_new_leader() {
     };
     let first = named_after(0);
     cluster.kill(first);
-    named_after(first);
+    let second = named_after(first);
+    cluster.kill(second);
+    let mut is_down = || outside.line("CLUSTER INFO").text().contains("cluster_state:fail");
+    until("it is told that no majority is left", || is_down().then_some(()));
 }
 
 /// Ports of all masters, without the checks of `masters`, which need every node alive.

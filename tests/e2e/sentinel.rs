@@ -1,6 +1,8 @@
 //! Clients in Sentinel mode find another node when theirs dies.
 
 use crate::cluster::Cluster;
+use crate::helpers::places;
+use crate::moves::ctl;
 use crate::talk::{LIMIT, next, says, until};
 use crate::{gate, outside};
 use std::process::Command;
@@ -52,4 +54,21 @@ fn redis_py_goes_on_with_one_retry() {
     until("it is told to end", || client.line("SET end 1").is_ok().then_some(()));
     let output = script.join().expect("it ends");
     assert!(output.status.success(), "{}", outside::text(&output));
+}
+
+#[test]
+fn a_group_without_buckets_is_not_missed() {
+    let cluster = Cluster::start_wide(gate::half(), 5, 3);
+    let (inside, outside) = places(&cluster);
+    let replicas = format!("{},{},{}", inside[0], outside[0], outside[1]);
+    ctl(&cluster, &["group", "create", "2", "--replicas", &replicas, "--wait"]);
+    let mut client = cluster.client(inside[1]);
+    says(&mut client, "SET k v", "+OK");
+    outside.iter().for_each(|node| cluster.kill(*node));
+    until("they are missed", || {
+        client.line("SENTINEL CKQUORUM mymaster").text().starts_with("OK 3").then_some(())
+    });
+    says(&mut client, "DBSIZE", ":1");
+    says(&mut client, "SCRIPT FLUSH", "+OK");
+    says(&mut client, "FLUSHALL", "+OK");
 }

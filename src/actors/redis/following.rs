@@ -2,13 +2,14 @@
 //!
 //! A replica here that keeps up tells what it applies. For the other groups, the nodes that have such replicas are
 //! asked. Whenever the sources are others than before, something may have been missed, and all copies are out of
-//! date; so they are for as long as a group has no source.
+//! date; so they are for as long as a group with buckets has no source.
 
 use crate::actors::notices::keeps_up;
 use crate::actors::rounds::Round;
 use crate::actors::shared::Shared;
 use crate::ids::GroupId;
 use crate::net::message::{PortMessage, Tally};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use tokio::sync::Mutex;
 
@@ -29,7 +30,8 @@ impl Following {
     pub(super) async fn renew(&self, shared: &Arc<Shared>) {
         let mut before = self.0.lock().await;
         let now = Sources::find(shared).await;
-        if now != *before || !now.are_complete() {
+        let needed = shared.routing().map(|it| it.table().needed_groups()).unwrap_or_default();
+        if now != *before || !now.cover(&needed) {
             shared.trackers.all_changed();
         }
         *before = now;
@@ -60,9 +62,10 @@ impl Sources {
         Self { elsewhere, feeds }
     }
 
-    fn are_complete(&self) -> bool {
+    fn cover(&self, needed: &BTreeSet<GroupId>) -> bool {
         self.elsewhere
             .iter()
+            .filter(|group| needed.contains(group))
             .all(|group| self.feeds.iter().any(|feed| feed[1..].contains(&group.0.into())))
     }
 }

@@ -4,6 +4,7 @@
 //! clients ask every master and add up.
 
 use super::caller::Caller;
+use super::standing;
 use crate::actors::router::{Mode, Target, trouble_reply};
 use crate::ids::GroupId;
 use crate::kv::parse::Split;
@@ -11,7 +12,7 @@ use crate::kv::scan::{meant, pattern_in, told};
 use crate::kv::{ClusterWide, Command, Reply, ReplyError, ScanPage, ScriptCommand};
 use crate::limits;
 use crate::net::message::{Ask, Outcome, Work};
-use crate::shard::{Bounds, BucketRange};
+use crate::shard::{Bounds, BucketRange, Table};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -67,7 +68,7 @@ pub(super) async fn script(caller: &Caller, command: ScriptCommand) -> Reply {
         let owners: BTreeSet<_> = owners.into_iter().filter_map(|(_, group)| group).collect();
         owners.into_iter().collect()
     } else {
-        routing.table().data_groups().map(|(group, _)| group).collect()
+        all_groups(caller, routing.table())
     };
     let replies = match ask(caller, groups, Command::Script(command)).await {
         Ok(replies) => replies,
@@ -90,6 +91,13 @@ fn no_table() -> ReplyError {
     ReplyError::new("CLUSTERDOWN", "the cluster has no table yet")
 }
 
+/// But for those without buckets that are out of reach: groups that have left are kept for ever.
+fn all_groups(caller: &Caller, table: &Table) -> Vec<GroupId> {
+    let (needed, shared) = (table.needed_groups(), caller.router.shared());
+    let all = table.data_groups().map(|(group, _)| group);
+    all.filter(|group| needed.contains(group) || standing::reaches(&shared, *group)).collect()
+}
+
 /// The groups this port speaks for.
 fn groups(caller: &Caller) -> Result<Vec<GroupId>, Reply> {
     let Some(routing) = caller.router.routing() else {
@@ -98,7 +106,7 @@ fn groups(caller: &Caller) -> Result<Vec<GroupId>, Reply> {
     let here = caller.router.shared().node;
     let all = routing.table().data_groups().map(|(group, _)| group);
     Ok(match caller.mode() {
-        Mode::Cluster => all.collect(),
+        Mode::Cluster => all_groups(caller, routing.table()),
         Mode::Here => all.filter(|group| caller.router.leader(*group) == Some(here)).collect(),
     })
 }

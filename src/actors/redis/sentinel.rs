@@ -96,7 +96,7 @@ impl Nodes<'_> {
     fn master(&self, shared: &Shared) -> Option<NodeId> {
         let reaches = |group: GroupId| standing::reaches(shared, group);
         let serves =
-            reaches(GroupId::CONFIG) || self.table.data_groups().all(|(group, _)| reaches(group));
+            reaches(GroupId::CONFIG) || self.table.needed_groups().into_iter().all(reaches);
         self.fit
             .get(&shared.node)
             .or(self.fit.first())

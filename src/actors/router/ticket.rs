@@ -58,6 +58,11 @@ pub fn trouble_reply(outcome: &Outcome, hint: Option<&str>) -> Reply {
         Outcome::NotDone(Refusal::Moving) => ReplyError::not_done(format!(
             "the bucket is on its way to another group; see 'eraftctl moves' ({hint})"
         )),
+        // Also said of a leader that is at a long script.
+        Outcome::NotDone(Refusal::NotLeader(None)) => ReplyError::new(
+            "CLUSTERDOWN",
+            format!("{hint} did not answer in time; see 'eraftctl status' (not done)"),
+        ),
         Outcome::NotDone(refusal) => ReplyError::new(
             "CLUSTERDOWN",
             format!("{hint} did not answer in time: {refusal}; see 'eraftctl status' (not done)"),

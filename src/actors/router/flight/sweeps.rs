@@ -155,7 +155,11 @@ impl Inner {
     /// It is tried no more: say what is known.
     pub(super) fn expire(&mut self, id: UnitId) {
         let Some(flight) = self.flights.get(&id) else { return };
-        let outcome = not_done(flight, flight.refusal.unwrap_or(Refusal::NotLeader(None)));
+        // A node that is away is tried again as one that is busy, but must not be called so.
+        let is_away = |node| node != self.shared.node && !self.shared.peers.is_connected(node);
+        let is_true = |it: &Refusal| *it != Refusal::Busy || !flight.asked.is_some_and(is_away);
+        let refusal = flight.refusal.filter(is_true).unwrap_or(Refusal::NotLeader(None));
+        let outcome = not_done(flight, refusal);
         self.settle(id, outcome);
     }
 }

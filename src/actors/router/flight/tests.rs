@@ -230,6 +230,23 @@ fn a_node_without_a_replica_does_not_take_itself_for_the_leader_for_ever() {
 }
 
 #[test]
+fn a_node_that_is_away_is_not_called_busy() {
+    actix_rt::System::new().block_on(async {
+        let router = router();
+        for (asked, told) in [(1, Refusal::Busy), (2, Refusal::NotLeader(None))] {
+            let (ticket, unit) = submit(&router);
+            {
+                let mut inner = router.0.borrow_mut();
+                let flight = inner.flights.get_mut(&unit).unwrap();
+                (flight.asked, flight.refusal) = (Some(NodeId(asked)), Some(Refusal::Busy));
+                inner.expire(unit);
+            }
+            assert_eq!(ticket.await[0].outcome, Outcome::NotDone(told));
+        }
+    });
+}
+
+#[test]
 fn time_in_which_the_node_stood_still_does_not_count_while_a_write_is_remembered() {
     actix_rt::System::new().block_on(async {
         let router = router();
