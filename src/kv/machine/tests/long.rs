@@ -142,7 +142,7 @@ const READS: &str = "
     SORT_RO list; SORT list DESC LIMIT 400 700; SORT list ALPHA DESC; SORT set BY none; SORT list LIMIT 0 0
     SORT list BY about:*->weight GET # GET about:*->weight; SORT set BY about:*->weight ALPHA DESC
     SORT list BY none DESC LIMIT 3 -1 GET about:*->weight; SORT sorted BY none; SORT few LIMIT 0 0; SORT none
-    ZINTER 10 set set set set set set set set sorted few WITHSCORES; SDIFF set set; SDIFF set fewer fewer
+    ZINTER 10 few sorted set set set set set set set set WITHSCORES; SDIFF set set; SDIFF set fewer fewer
     SORT hash; SORT list LIMIT 1390 20 GET about:*->weight; SORT list LIMIT 1390 20
     GEOSEARCH places FROMLONLAT 13 52 BYRADIUS 500 km; GEOSEARCH places FROMLONLAT 13 52 BYBOX 90 90 km DESC
     GEORADIUS places 13 52 500 km COUNT 400 WITHDIST WITHCOORD; GEORADIUS_RO places 13 52 500 km COUNT 9 ANY ASC
