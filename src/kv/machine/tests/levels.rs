@@ -346,7 +346,7 @@ fn a_script_that_clears_up_may_run_for_longer() {
     let clears =
         "for key = 1, 20000 do for idle = 1, 1200 do end redis.call('DEL', key) end return 1";
     let churns = "while true do redis.call('SET', 'new', 1) redis.call('DEL', 'new') \
-                  for idle = 1, 100000 do end redis.call('INCR', 'turns') end";
+                  for idle = 1, 1000 do end redis.call('INCR', 'turns') end";
     let [before, now] = [16, 17].map(|level| {
         let mut replica = Replica::new();
         let mut run = |text| replica.run_at(level, &parsed(&["EVAL", text, "0"]));
@@ -355,6 +355,8 @@ fn a_script_that_clears_up_may_run_for_longer() {
         (run(clears) == Reply::Integer(1), replica.read(&get("turns")))
     });
     assert_eq!((before.0, now.0), (false, true));
+    let Reply::Bulk(turns) = &now.1 else { panic!("{:?}", now.1) };
+    assert!(turns.len() >= "10000".len(), "too few removals to earn anything: {turns:?}");
     assert_eq!(before.1, now.1, "to remove what it has made earns nothing");
 }
 
