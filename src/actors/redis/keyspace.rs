@@ -91,7 +91,7 @@ fn no_table() -> ReplyError {
     ReplyError::new("CLUSTERDOWN", "the cluster has no table yet")
 }
 
-/// But for those without buckets that are out of reach: groups that have left are kept for ever.
+/// The data groups, except those without buckets that are out of reach: one that has left stays in the table.
 fn all_groups(caller: &Caller, table: &Table) -> Vec<GroupId> {
     let (needed, shared) = (table.needed_groups(), caller.router.shared());
     let all = table.data_groups().map(|(group, _)| group);

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! a thread is a replica of that Redis ─► its dump ─► import
-//!                                     └► its commands ─► a spool ─► rounds ─► this cluster
+//!                                     └► its commands ─► a spool ─► stream: rounds ─► carry ─► this cluster
 //! ```
 
 mod address;

@@ -21,7 +21,7 @@ use values::Shown;
 
 /// What a script may take. These numbers are part of the replicated state machine. So many steps take a fifth of a
 /// second if they are plain ones, and so much effort about three seconds; a client waits ten for its answer. The
-/// groups of an apply thread wait meanwhile.
+/// groups of an apply thread wait meanwhile. One that removes many keys gets more: see `host`.
 const LIMITS: Limits = Limits {
     steps: 20_000_000,
     effort: 300_000_000,

@@ -1,4 +1,6 @@
 //! Brings rounds into the cluster. What goes together shares one budget there, so some of it may have to be sent again.
+//!
+//! Must always hold: the commands on one key are carried out in their order, or told as refused.
 
 use super::stream::{Round, Stream, as_one};
 use crate::answer::Trouble;

@@ -33,7 +33,8 @@ fn local(error: io::Error) -> Trouble {
     Trouble::new(format!("cannot keep what comes: {error}; TMPDIR names the place for it"))
 }
 
-/// Asks for everything, hands the dump over with the database in which commands begin, and goes on until nobody wants any more.
+/// Asks for everything, hands the dump over with the database in which commands begin, and goes on until nobody
+/// wants any more.
 pub(super) fn receive(
     address: &Address,
     received: &Arc<Received>,

@@ -1,4 +1,4 @@
-//! Keys that may have expired here while they lived on in the Redis that is followed.
+//! Keys that may differ from those of the Redis that is followed: they expired here too early, or missed a command.
 //!
 //! A replica of Redis lets nothing expire by itself; this cluster does. The import runs behind, so a key can
 //! be gone here before the command comes that prolongs it, and what follows then makes a part of it. So all
