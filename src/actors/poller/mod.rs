@@ -2,8 +2,10 @@
 //! peers how this node is, and hands leads to where they should be.
 
 mod actor;
+mod errands;
 pub mod follow;
 mod herald;
 mod kept;
+mod replicas;
 
 pub(crate) use actor::{Poller, PollerMessage, PollerSeed};
