@@ -258,14 +258,20 @@ impl Config {
 
     /// Reads the text of a file. `node-id` and `node_id` are the same key.
     fn parse(text: &str) -> Result<Self, String> {
-        let given: toml::Table =
-            text.parse().map_err(|error: toml::de::Error| error.to_string())?;
+        // Without the line itself, which may have a password.
+        let given: toml::Table = text.parse().map_err(|error: toml::de::Error| {
+            let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+            format!("line {}: {}", before.split('\n').count(), error.message().trim())
+        })?;
         let mut table = toml::Table::new();
         for (key, value) in given {
             let name = key.replace('-', "_");
             if !KEYS.contains(&name.as_str()) {
                 let known: Vec<String> = KEYS.iter().map(|key| key.replace('_', "-")).collect();
                 return Err(format!("unknown key {key:?}; the keys are {}", known.join(", ")));
+            }
+            if name.contains("pass") && !value.is_str() {
+                return Err(format!("{key} needs quotes around its value"));
             }
             if table.insert(name.replace('_', "-"), value).is_some() {
                 return Err(format!("the key {key:?} is there twice"));
@@ -331,6 +337,13 @@ impl Config {
     }
 }
 
+/// Whether a variable of the environment looks like one of ours, and none of our programs reads it.
+pub(crate) fn is_unread(variable: &str) -> bool {
+    const OTHERS: [&str; 5] = ["config", "control", "dev_parent", "dir", "endpoint"];
+    let is_read = |name: &str| KEYS.iter().chain(&OTHERS).any(|key| key.to_uppercase() == name);
+    variable.strip_prefix("ERAFT_").is_some_and(|name| !is_read(name))
+}
+
 fn default_workers() -> u16 {
     let processors = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
     u16::try_from((processors / 2).clamp(1, 8)).expect("at most eight")
@@ -380,6 +393,21 @@ mod tests {
             let error = Config::parse(text).unwrap_err();
             assert!(error.contains(said), "{text}: {error}");
         }
+    }
+
+    #[test]
+    fn no_error_shows_a_password() {
+        for line in ["requirepass=4711x", "requirepass = 4711", "dashboard-password = \"\\4711\""] {
+            let error = Config::parse(&format!("node-id = 1\n{line}")).unwrap_err();
+            assert!(!error.contains("4711"), "{error}");
+            assert!(error.contains("line 2") || error.contains("quotes"), "{error}");
+        }
+    }
+
+    #[test]
+    fn a_mistyped_variable_is_noticed() {
+        assert!(is_unread("ERAFT_REQUIRE_PASS") && is_unread("ERAFT_memory"));
+        assert!(!["ERAFT_REQUIREPASS", "ERAFT_CONFIG", "PATH"].into_iter().any(is_unread));
     }
 
     #[test]

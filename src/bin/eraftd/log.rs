@@ -35,9 +35,7 @@ pub(crate) enum Format {
 
 /// Logs what passes this filter from now on.
 pub(crate) fn start(filter: &str, format: Format) -> Result<Box<dyn LogFilter>, Trouble> {
-    let filter: Targets = filter.parse().map_err(|error| {
-        Trouble::new(format!("--log {filter:?} is no filter ({error}); try \"info\" or \"debug\""))
-    })?;
+    let (filter, mistyped) = at_start(filter)?;
     // Peers and clients have a say in some fields: addresses, the last words of a connection.
     let fields = debug_fn(|writer, field, value| {
         let text = printable(format!("{value:?}").as_bytes(), Lines::Joined);
@@ -57,7 +55,28 @@ pub(crate) fn start(filter: &str, format: Format) -> Result<Box<dyn LogFilter>, 
     };
     let (filter, handle) = reload::Layer::new(filter);
     tracing_subscriber::registry().with(lines.with_filter(filter)).init();
+    if let Some(word) = mistyped {
+        tracing::warn!("--log: {word:?} is none of error, warn, info, debug, trace; info is taken");
+    }
     Ok(Box::new(Live(handle)))
+}
+
+/// The filter, and a word of it that would have silenced the log. That keeps no node from starting.
+fn at_start(given: &str) -> Result<(Targets, Option<&str>), Trouble> {
+    let given = if given.trim().is_empty() { DEFAULT } else { given };
+    let filter: Targets = given.parse().map_err(|error| {
+        Trouble::new(format!("--log {given:?} is no filter ({error}); try \"info\" or \"debug\""))
+    })?;
+    let mistyped = given.split(',').find(|part| !has_level(part) && !part.starts_with("eraft"));
+    Ok(match mistyped.filter(|_| filter.default_level().is_none()) {
+        Some(word) => (filter.with_default(LevelFilter::INFO), Some(word)),
+        None => (filter, None),
+    })
+}
+
+/// A mistyped level would be taken for a module, and silence all others.
+fn has_level(part: &str) -> bool {
+    part.contains('=') || !part.is_empty() && part.parse::<LevelFilter>().is_ok()
 }
 
 struct Live(reload::Handle<Targets, Registry>);
@@ -69,10 +88,6 @@ impl LogFilter for Live {
 
     fn set(&self, filter: &str) -> Result<(), String> {
         let wrong = || "that is no filter; try \"debug\" or \"info,eraft::raft=debug\"".to_owned();
-        // A mistyped level would be taken for a module, and silence all others.
-        let has_level = |part: &str| {
-            part.contains('=') || !part.is_empty() && part.parse::<LevelFilter>().is_ok()
-        };
         if filter.len() > FILTER_BYTES_MAX || !filter.split(',').all(has_level) {
             return Err(wrong());
         }
@@ -134,5 +149,24 @@ impl Visit for Fields {
 
     fn record_bool(&mut self, field: &Field, value: bool) {
         self.put(field.name(), value);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_slip_silences_the_log() {
+        for (given, level, mistyped) in [
+            ("", Some(LevelFilter::INFO), None),
+            ("warning", Some(LevelFilter::INFO), Some("warning")),
+            ("eraft::raft=debug,debgu", Some(LevelFilter::INFO), Some("debgu")),
+            ("warn,quinn", Some(LevelFilter::WARN), None),
+            ("eraft::raft", None, None),
+        ] {
+            let (filter, word) = at_start(given).unwrap();
+            assert_eq!((filter.default_level(), word), (level, mistyped), "{given}");
+        }
     }
 }

@@ -1,6 +1,6 @@
 //! `eraftd run`: one node.
 
-use crate::config::Config;
+use crate::config::{Config, is_unread};
 use crate::trouble::Trouble;
 use crate::{log, parent, pid, settings};
 use nix::sys::stat::{Mode, umask};
@@ -57,6 +57,10 @@ pub(crate) fn run(arguments: RunArguments, filter: Option<String>) -> Result<(),
     }
     let filter = config.log.as_deref().expect("it has a default");
     let filter = log::start(filter, config.log_format.unwrap_or_default())?;
+    let variables = std::env::vars_os().filter_map(|(name, _)| name.into_string().ok());
+    for name in variables.filter(|name| is_unread(name)) {
+        tracing::warn!("{name} is set and means nothing: `eraftd run --help` has the names");
+    }
     let pid_file = config.pid_file.clone();
     let settings = settings::check(config)?;
     eraft::store::home::Home::make_room(&settings.data_dir);
