@@ -118,8 +118,7 @@ impl Client {
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
-                let seconds = options.timeout.as_secs_f32();
-                let reason = format!("not within {seconds} s: {trouble}");
+                let reason = late(options.timeout, &trouble);
                 return open.iter().for_each(|one| one.give_up(&reason, results));
             }
             match nodes.choose(avoid, left).await {
@@ -224,8 +223,7 @@ impl Client {
                 }
             };
             if Instant::now() >= deadline {
-                let seconds = options.timeout.as_secs_f32();
-                return Err(ClientError::Unanswered(format!("not within {seconds} s: {trouble}")));
+                return Err(ClientError::Unanswered(late(options.timeout, &trouble)));
             }
             patience *= 2;
             sleep(pause).await;
@@ -252,6 +250,11 @@ impl Open {
             ClientError::NotDone(reason)
         }));
     }
+}
+
+/// A node that is well says nothing either while a group has no leader.
+fn late(timeout: Duration, trouble: &str) -> String {
+    format!("not within {} s: {trouble}; is a majority of the nodes up?", timeout.as_secs_f32())
 }
 
 fn frame_of(open: &[Open]) -> Bytes {

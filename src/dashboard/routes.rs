@@ -143,7 +143,7 @@ async fn read(survey: &Arc<Survey>, path: &[&str], uri: &Uri) -> Answer {
         }
         ["locate"] => {
             let key = parameter(uri, "key").ok_or_else(|| Refusal::bad("which one? ?key=NAME"))?;
-            let bucket = bucket_of(key.as_bytes());
+            let (bucket, key) = (bucket_of(&key), String::from_utf8_lossy(&key));
             let group = survey.local.table().and_then(|table| table.group_of(bucket));
             document(&json!({ "key": key, "bucket": bucket, "group": group }))
         }
@@ -180,13 +180,16 @@ async fn summarize(survey: &Arc<Survey>, part: &str) -> Answer {
     })
 }
 
-fn parameter(uri: &Uri, name: &str) -> Option<String> {
-    let mut given = form_urlencoded::parse(uri.query()?.as_bytes());
-    given.find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
+/// As forms write it; as bytes, since a key need not be text.
+fn parameter(uri: &Uri, name: &str) -> Option<Vec<u8>> {
+    let mut given = uri.query()?.split('&').map(|pair| pair.split_once('=').unwrap_or((pair, "")));
+    let (_, value) = given.find(|(key, _)| *key == name)?;
+    Some(percent_encoding::percent_decode_str(&value.replace('+', " ")).collect())
 }
 
 fn numeric<T: std::str::FromStr>(uri: &Uri, name: &str) -> Result<Option<T>, Refusal> {
-    let parsed = parameter(uri, name).map(|text| text.parse()).transpose();
+    let parsed =
+        parameter(uri, name).map(|text| String::from_utf8_lossy(&text).parse()).transpose();
     parsed.map_err(|_| Refusal::bad(format!("{name} is a whole number")))
 }
 

@@ -158,6 +158,9 @@ fn the_api_says_what_eraftctl_says_and_proposes_nothing() {
     until(|| get(&cluster, "metrics"), |all| all["totalKeys"] == 1 && all["healthyNodes"] == 3);
     let bucket = usize::from(slot("b"));
     until(|| get(&cluster, "v1/buckets")["keys"][bucket].take(), |keys| *keys == 1);
+    for (key, bucket) in [("%FF", 7_920), ("a+%7Bb%7D", bucket)] {
+        assert_eq!(get(&cluster, &format!("v1/locate?key={key}"))["bucket"], bucket, "{key}");
+    }
     let topology = get(&cluster, "topology");
     let group = &topology["shardGroups"][0];
     assert_eq!([&topology["shardMap"]["16383"], &group["shards"][bucket]["keys"]], [2, 1]);

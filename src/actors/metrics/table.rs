@@ -83,7 +83,7 @@ table! {
     COMMANDS = "eraft_command_seconds", Histogram, Seconds, "command", "Time from a command's arrival to its reply, its pipeline's wait included.";
     FAILURES = "eraft_command_failures_total", Counter, Count, "command", "Commands that were answered with an error.";
     ERRORS = "eraft_command_errors_total", Counter, Count, "kind", "The same by the first word of the error, such as `CLUSTERDOWN` or `WRONGTYPE`; `other` are those beyond 64 kinds, and what is no word in capitals.";
-    TOGETHER = "eraft_command_slots_together_total", Counter, Count, "slots", "Commands, transactions and scripts on the plain port with keys in several slots, by two of them; `others` are those beyond the first 64 pairs. Their slots must stay with one group.";
+    TOGETHER = "eraft_command_slots_together_total", Counter, Count, "slots", "Commands, transactions and scripts on the plain port with keys in several slots, by two of them; `others` are those beyond the first 64 pairs. Their slots must stay with one group. Keys that a script does not declare and those of the patterns of SORT are not seen.";
     PEER_CONNECTED = "eraft_peer_connected", Gauge, Count, "peer", "1 if this node is connected to the peer, else 0.";
     PEER_STRANGER = "eraft_peer_stranger", Gauge, Count, "peer", "1 while that node is connected with another disk than the one that belongs to the cluster: it counts for nothing.";
     CERTIFICATE = "eraft_certificate_days_left", Gauge, Count, "file, number", "Days until a certificate ends that is in use here, by its file and its place in it; below 0 it has ended.";

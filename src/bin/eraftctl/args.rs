@@ -36,15 +36,15 @@ pub(crate) enum Command {
     Status(Status),
     /// Makes a cluster of nodes that run for the first time; harmless if that was done before.
     Init(Init),
-    /// Prints a key's value; exit code 1 if there is no such key.
+    /// Prints the value of a key of database 0; exit code 1 if there is no such key.
     Get(Get),
-    /// Sets a key.
+    /// Sets a key of database 0.
     Put(Put),
     /// Appends to a key's value and prints the new length; applied once, however often it is retried.
     Append(Put),
-    /// Removes keys and prints how many were there; exit code 1 if none was.
+    /// Removes keys of database 0 and prints how many were there; exit code 1 if none was.
     Del(Del),
-    /// Prints the keys, one per line, in no order that means anything.
+    /// Prints the keys of database 0, one per line, in no order that means anything.
     Scan(Scan),
     /// Takes over the keys of a Redis: from its dump file, or from the Redis itself.
     ///
@@ -107,6 +107,8 @@ pub(crate) enum Command {
     #[command(subcommand)]
     Group(Group),
     /// Measures reads or writes of this cluster, each connection waiting for its answer.
+    ///
+    /// The keys that it writes stay in database 0: eraftctl-bench:0 and so on.
     Bench(Bench),
     /// Makes certificates: a cluster's authority, and what it signs.
     #[command(subcommand)]

@@ -1,11 +1,11 @@
 //! `bench`: how fast this cluster serves native clients. Each connection has one command under way at a time.
 
-use crate::answer::{Answer, Trouble, print, print_json};
+use crate::answer::{Answer, Trouble, print, print_json, say};
 use crate::args::{Bench, Operation};
 use crate::reach::Reach;
 use bytes::Bytes;
 use eraft::client::{Client, ClientError};
-use eraft::kv::{Command, Condition, Expiry};
+use eraft::kv::{Command, Condition, Expiry, Reply};
 use hdrhistogram::Histogram;
 use serde_json::json;
 use std::time::{Duration, Instant};
@@ -20,6 +20,8 @@ const VALUE_BYTES_MAX: usize = eraft::limits::VALUE_BYTES_MAX;
 struct Tally {
     /// Microseconds.
     latencies: Histogram<u64>,
+    /// Reads that found no key.
+    missing: u64,
     errors: u64,
     first_error: Option<String>,
 }
@@ -27,11 +29,12 @@ struct Tally {
 impl Tally {
     fn new() -> Self {
         let latencies = Histogram::new_with_bounds(1, LATENCY_MAX, 3).expect("bounds in order");
-        Self { latencies, errors: 0, first_error: None }
+        Self { latencies, missing: 0, errors: 0, first_error: None }
     }
 
     fn add(&mut self, other: Tally) {
         self.latencies.add(&other.latencies).expect("equal bounds");
+        self.missing += other.missing;
         self.errors += other.errors;
         self.first_error = self.first_error.take().or(other.first_error);
     }
@@ -132,7 +135,10 @@ async fn one_connection(client: Client, load: Load, connection: usize) -> Tally 
         let done: Result<_, ClientError> = client.execute(load.command(number)).await;
         let micros = u64::try_from(sent.elapsed().as_micros()).unwrap_or(LATENCY_MAX);
         match done {
-            Ok(_) => tally.latencies.saturating_record(micros.max(1)),
+            Ok(reply) => {
+                tally.latencies.saturating_record(micros.max(1));
+                tally.missing += u64::from(reply == Reply::Nil);
+            }
             Err(error) => {
                 tally.errors += 1;
                 tally.first_error.get_or_insert_with(|| error.to_string());
@@ -152,11 +158,14 @@ fn report(reach: &Reach, bench: &Bench, tally: &Tally) -> Result<(), Trouble> {
         Operation::Set => "set",
         Operation::Get => "get",
     };
+    if tally.missing > 0 {
+        say(&format!("{} of {done} reads found no key: run `bench --op set` first", tally.missing));
+    }
     if reach.json {
         return print_json(&json!({
             "op": op, "connections": bench.connections, "seconds": bench.seconds,
             "value_bytes": bench.value_bytes, "done": done, "errors": tally.errors, "ops_per_second": rate,
-            "p50_ms": p50, "p99_ms": p99, "max_ms": max,
+            "missing": tally.missing, "p50_ms": p50, "p99_ms": p99, "max_ms": max,
         }));
     }
     print(format!(

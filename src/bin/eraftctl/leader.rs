@@ -26,6 +26,12 @@ pub(crate) async fn transfer(reach: &Reach, group: GroupId, to: NodeId) -> Resul
             // They may be nodes that were not named. Without the config group those have to do.
             complete = true;
             if let Ok(Ok(table)) = timeout(reach.timeout / 4, table(reach)).await {
+                if !table.nodes.contains_key(&to) {
+                    return Err(Trouble::new(format!(
+                        "there is no node {}; see `eraftctl status`",
+                        to.0
+                    )));
+                }
                 nodes = everyone(&reach.endpoints, &table);
                 continue;
             }
