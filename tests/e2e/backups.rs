@@ -21,7 +21,7 @@ const ERRORS_MAX: usize = 30;
 
 #[test]
 fn an_old_folder_counts_for_nothing_and_its_node_comes_back_by_itself() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_calm();
     write(&cluster, 1, 0..200);
     let data = copy_of(&mut cluster, 3);
     write(&cluster, 1, 200..500);
@@ -47,7 +47,7 @@ fn an_old_folder_counts_for_nothing_and_its_node_comes_back_by_itself() {
 
 #[test]
 fn an_old_folder_does_not_make_a_majority_with_a_node_that_was_away() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_calm();
     write(&cluster, 1, 0..200);
     let data = copy_of(&mut cluster, 3);
     cluster.kill(2);
@@ -73,7 +73,7 @@ fn an_old_folder_does_not_make_a_majority_with_a_node_that_was_away() {
 
 #[test]
 fn disks_that_were_old_found_a_group_that_is_made_later() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_calm();
     for node in [2, 3] {
         let data = copy_of(&mut cluster, node);
         write(&cluster, node, 0..200);
@@ -97,7 +97,7 @@ fn disks_that_were_old_found_a_group_that_is_made_later() {
 
 #[test]
 fn a_whole_cluster_goes_on_from_one_backup() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_calm();
     write(&cluster, 1, 0..200);
     cluster.stop();
     let (folder, copy) = (cluster.folder.clone(), cluster.folder.with_extension("copy"));

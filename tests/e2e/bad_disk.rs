@@ -20,7 +20,7 @@ const LARGE: usize = 20_000;
 
 /// Writes, lets all replicas catch up, ends everything by `kill -9`, damages node 1, starts again.
 fn damaged_by(value_bytes: usize, damage: impl Fn(&[Segment])) -> Cluster {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_calm();
     write_all(&cluster, value_bytes);
     cluster.wait_until_whole(Duration::from_secs(30));
     // What is applied everywhere may be synced a moment later on the slowest.

@@ -60,7 +60,7 @@ impl Visitor {
 
 #[test]
 fn a_redis_port_takes_new_certificates_and_keeps_good_ones() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_calm();
     let folder = tempfile::tempdir().expect("a temporary folder");
     let authority = |name: &str| {
         let place = folder.path().join(name);
@@ -148,7 +148,7 @@ fn serves(nodes: &Nodes) {
 /// As `docs/operations.md` tells it.
 #[test]
 fn a_cluster_changes_its_authority_while_it_serves() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_calm();
     let certs = cluster.folder.join("certs");
     let [new, staged, before] =
         ["new-authority", "staged", "before"].map(|name| cluster.folder.join(name));

@@ -54,9 +54,14 @@ struct Running {
 const PLAIN: &str = "";
 
 impl Cluster {
-    /// A cluster of its own, beside at most one other test.
+    /// A cluster of its own, beside at most one other busy test.
     pub(crate) fn start() -> Cluster {
         Cluster::launch(gate::half(), &[])
+    }
+
+    /// The same for a test that mostly waits.
+    pub(crate) fn start_calm() -> Cluster {
+        Cluster::launch(gate::little(), &[])
     }
 
     /// A cluster of its own while nothing else runs: for tests that measure time.

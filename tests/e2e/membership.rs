@@ -23,7 +23,7 @@ const LIMIT: Duration = Duration::from_secs(60);
 
 #[test]
 fn a_replica_goes_and_comes_back_under_writes() {
-    let cluster = Cluster::start();
+    let cluster = Cluster::start_calm();
     cluster.wait_until_whole(Duration::from_secs(30));
     let (stop, acked) = (Stop::new(), AtomicU64::new(0));
     let nodes: Nodes = (*cluster).clone();
@@ -66,7 +66,7 @@ fn a_replica_that_goes_gives_its_space_back() {
     const KEYS: u64 = 1_200;
     const VALUE_BYTES: usize = 64 * 1024;
     const MUCH: u64 = 16 * 1024 * 1024;
-    let cluster = Cluster::start();
+    let cluster = Cluster::start_calm();
     cluster.wait_until_whole(Duration::from_secs(30));
     let mut client = cluster.client(1);
     for n in 0..KEYS {
@@ -120,7 +120,7 @@ fn wishes_that_make_no_sense_are_refused_with_a_reason() {
 
 #[test]
 fn a_wiped_disk_counts_for_nothing_and_then_is_a_voter_again() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_calm();
     write(&cluster, 1, 0..500);
     cluster.wait_until_whole(Duration::from_secs(30));
     let before = cluster.status();
@@ -157,7 +157,7 @@ fn a_wiped_disk_counts_for_nothing_and_then_is_a_voter_again() {
 /// moment how far the old disk was.
 #[test]
 fn no_other_node_may_stop_until_a_wiped_one_votes_again() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_calm();
     cluster.wait_until_whole(LIMIT);
     cluster.kill(3);
     fs::remove_dir_all(cluster.folder.join("node-3").join("data")).expect("it can be removed");

@@ -100,7 +100,7 @@ fn an_observer_reads_what_was_written_a_moment_ago() {
 
 #[test]
 fn an_observer_dies_unnoticed_and_leaves_its_space_when_it_goes() {
-    let (mut cluster, observer) = start(gate::half());
+    let (mut cluster, observer) = start(gate::little());
     add(&cluster, observer);
     let value = "v".repeat(VALUE_BYTES);
     let through = leader(&cluster.status());

@@ -21,7 +21,7 @@ const GROUPS: [u64; 3] = [0, 1, 2];
 
 #[test]
 fn a_group_that_lost_its_majority_goes_on_and_its_past_is_refused() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_calm();
     cluster.wait_until_whole(Duration::from_secs(30));
     write(&cluster, 1, "kept");
     cluster.wait_for_status("node 3 has it all", Duration::from_secs(30), |status| {

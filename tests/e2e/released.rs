@@ -27,7 +27,7 @@ fn released() -> Option<(PathBuf, Vec<PathBuf>)> {
 /// Runs one of the checks for every release; it must end well.
 fn check(name: &str, limit: Duration) {
     let Some((folder, releases)) = released() else { return };
-    let _permit = gate::half();
+    let _permit = gate::little();
     let programs = Path::new(cluster::PROGRAM).parent().expect("programs are in a folder");
     for release in releases {
         let mut command = Command::new(folder.join(name));

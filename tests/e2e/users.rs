@@ -12,7 +12,7 @@ const HASH: &str = "2bb80d537b1da3e3";
 
 #[test]
 fn a_change_is_in_force_everywhere_when_it_is_answered_and_leaves_a_trace() {
-    let cluster = Cluster::start_plain(gate::half());
+    let cluster = Cluster::start_plain(gate::little());
     let mut admin = cluster.client(1);
     says(&mut admin, "ACL SETUSER ada on >secret ~* &* +@all", "+OK");
     says(&mut admin, "AUTH ada secret", "+OK");
@@ -59,7 +59,7 @@ fn a_change_is_in_force_everywhere_when_it_is_answered_and_leaves_a_trace() {
 
 #[test]
 fn of_changes_at_several_nodes_at_once_none_is_lost() {
-    let cluster = Cluster::start_plain(gate::half());
+    let cluster = Cluster::start_plain(gate::little());
     std::thread::scope(|scope| {
         for (node, mut client) in (1..=NODES).map(|node| (node, cluster.client(node))) {
             scope.spawn(move || {
@@ -89,7 +89,7 @@ fn lets_in_only_with_the_password(address: &str) {
 
 #[test]
 fn a_node_that_has_missed_the_password_lets_nobody_in_without_it() {
-    let mut cluster = Cluster::start_plain(gate::half());
+    let mut cluster = Cluster::start_plain(gate::little());
     let mut admin = cluster.client(1);
     says(&mut admin, "SET k v", "+OK");
     cluster.kill(3);
@@ -116,7 +116,7 @@ fn a_node_that_has_missed_the_password_lets_nobody_in_without_it() {
 
 #[test]
 fn a_transaction_is_weighed_with_all_that_it_keeps() {
-    let cluster = Cluster::start_plain(gate::half());
+    let cluster = Cluster::start_plain(gate::little());
     let mut client = cluster.client(1);
     let patterns: String = (0..200).map(|n| format!(" ~{n:0100}")).collect();
     says(&mut client, &format!("ACL SETUSER app on >word +@all{patterns}"), "+OK");
@@ -132,7 +132,7 @@ fn a_transaction_is_weighed_with_all_that_it_keeps() {
 
 #[test]
 fn an_exec_that_is_refused_ends_the_transaction() {
-    let cluster = Cluster::start_wide(gate::half(), 1, 1);
+    let cluster = Cluster::start_wide(gate::little(), 1, 1);
     let mut client = cluster.client(1);
     says(&mut client, "ACL SETUSER app on >word ~* +@all -exec", "+OK");
     says(&mut client, "AUTH app word", "+OK");
@@ -144,7 +144,7 @@ fn an_exec_that_is_refused_ends_the_transaction() {
 
 #[test]
 fn a_node_that_starts_alone_can_be_looked_at_and_stopped() {
-    let mut cluster = Cluster::start_plain(gate::half());
+    let mut cluster = Cluster::start_plain(gate::little());
     cluster.stop();
     let process = cluster.revive(1);
     let mut client = until("it listens", || Client::connect(&cluster.plain(1)).ok());
