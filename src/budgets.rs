@@ -18,8 +18,8 @@ const OVERLAY_FULL: u64 = 1024 * MIB;
 /// Of what there is beyond [`MEMORY_FULL`] each cache takes one of so many parts. The kernel's cache of files has
 /// use for the rest.
 const PARTS_OF_PLENTY: u64 = 8;
-/// Of all memory, pipelines that are read ahead take one of so many parts.
-const PARTS_AHEAD: u64 = 8;
+/// Of all memory, [`Budgets::seldom`] is one of so many parts.
+const PARTS_SELDOM: u64 = 8;
 /// The row cache takes no more of it: an apply thread stands still while its index grows.
 const ROW_CACHE_MORE_MAX: u64 = 192 * MIB;
 
@@ -52,8 +52,9 @@ pub struct Budgets {
     pub moves: usize,
     /// Large answers to clients, from when they are asked for until they are taken.
     pub answers: usize,
-    /// Pipelines whose clients take no replies yet. Seldom used, so no room is kept free for them.
-    pub ahead: usize,
+    /// Each of these: pipelines whose clients take no replies yet, messages that listeners have not taken, large
+    /// transactions before their EXEC. Seldom used, so no room is kept free for them.
+    pub seldom: usize,
     /// What one peer may have sent and not seen read, and likewise what was sent to it.
     pub window: usize,
     /// How many clients may be connected: each takes some memory even while it is idle.
@@ -94,7 +95,7 @@ impl Budgets {
             apply: bytes(4, limits::APPLY_BYTES_MAX),
             moves: bytes(16, limits::MOVES_BYTES_MAX),
             answers: bytes(16, limits::ANSWER_BYTES_MAX),
-            ahead: (memory.max(MEMORY_MIN) / PARTS_AHEAD).min(limits::AHEAD_BYTES_MAX) as usize,
+            seldom: (memory.max(MEMORY_MIN) / PARTS_SELDOM).min(limits::SELDOM_BYTES_MAX) as usize,
             window: bytes(8, limits::WINDOW_BYTES_MAX),
             clients: number(2_500, limits::CONNECTIONS_MAX),
         }
@@ -147,8 +148,8 @@ mod tests {
         assert_eq!(Budgets::of(ROW_CACHE_FULL).row_cache, limits::ROW_CACHE_BYTES);
         let memory = MEMORY_FULL + 8_000 * MIB;
         let (row_cache, block_cache) = (256 * MIB as usize, full.block_cache + 1_000 * MIB);
-        let ahead = 1_024 * MIB as usize;
-        assert_eq!(Budgets::of(memory), Budgets { memory, row_cache, block_cache, ahead, ..full });
+        let seldom = 1_024 * MIB as usize;
+        assert_eq!(Budgets::of(memory), Budgets { memory, row_cache, block_cache, seldom, ..full });
     }
 
     #[test]

@@ -109,9 +109,9 @@ pub const BULK_BYTES_UNAUTHENTICATED_MAX: usize = 16 * 1024;
 /// Bytes of large requests that clients may have on their way through a node; further ones wait in their
 /// sockets. Each is in memory several times until it is answered, here and on the nodes that keep it.
 pub const LARGE_REQUEST_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// Bytes of pipelines that a node reads while their clients take no replies, at most: what Redis allows each
+/// Bytes of each part of a node's memory that is seldom used, at most: what Redis allows each client's pipeline
 /// (`client-query-buffer-limit`).
-pub const AHEAD_BYTES_MAX: u64 = 1024 * 1024 * 1024;
+pub const SELDOM_BYTES_MAX: u64 = 1024 * 1024 * 1024;
 /// Bytes of large answers that clients of a node have asked for and not taken; who asks for more waits.
 pub const ANSWER_BYTES_MAX: usize = 48 * 1024 * 1024;
 /// The same for all requests, whoever sent them; over it they are "not done".

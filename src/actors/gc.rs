@@ -52,6 +52,8 @@ const ROOMY_BYTES: u64 = limits::DISK_LOW_BYTES + limits::DISK_LOW_BYTES / 4;
 /// Below this a node takes only little from leaders elsewhere. What it has taken and not yet stored
 /// still fits.
 const FULL_BYTES: u64 = limits::DISK_LOW_BYTES / 2;
+/// Scripts are refused from here down: what is left above [`FULL_BYTES`] is for those under way.
+const SCANT_BYTES: u64 = limits::DISK_LOW_BYTES / 4 * 3;
 /// So much at a time: deletes, which make room.
 const LITTLE_BYTES: usize = 64 * 1024;
 /// Below this a node takes nothing.
@@ -230,6 +232,7 @@ impl GcWorker {
         }
         self.free = free_bytes(&self.seed.dir);
         self.seed.shared.disk.room.store(self.free.saturating_sub(limits::DISK_LOW_BYTES), Relaxed);
+        self.seed.shared.disk.scant.store(self.free < SCANT_BYTES, Relaxed);
         if is_time {
             self.looks = 0;
             self.step();

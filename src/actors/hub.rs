@@ -1,128 +1,29 @@
 //! Who listens to which channel, among the clients of this node, and what the others' clients hear.
 //!
 //! A message is brought once at most, in the order in which each publisher sent them. Who does not take them is
-//! let go, so that a slow client costs a bounded amount of memory.
+//! let go, so that a slow client costs a bounded amount of memory, and so do all together.
 
+use super::ear::{Ear, Heard, Kept};
 use crate::ids::NodeId;
-use crate::kv::{News, Question, Topic, glob};
+use crate::kv::{Question, Topic, glob};
 use crate::net::message::Tally;
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
-use std::time::{Duration, Instant};
-use tokio::sync::{Notify, mpsc};
-
-/// A client may be so far behind, bytes, or half a minute's worth of that: as Redis has it
-/// (`client-output-buffer-limit pubsub 32mb 8mb 60`).
-const BEHIND_BYTES_MAX: usize = 32 * 1024 * 1024;
-const BEHIND_BYTES: usize = 8 * 1024 * 1024;
-const BEHIND_FOR: Duration = Duration::from_secs(60);
-
-/// What a client gets without having just asked for it.
-#[derive(Clone, Debug)]
-pub(crate) enum Heard {
-    /// A message, by the channel or pattern of this name.
-    News { topic: Topic, name: Bytes, news: Arc<News> },
-    /// Copies of these keys are out of date; `None` stands for all.
-    Invalid { keys: Option<Vec<Bytes>>, is_redirected: bool },
-    /// The connection of this number was to hear of that, and is gone.
-    RedirectBroken(u64),
-    /// A line of MONITOR.
-    Command(Arc<str>),
-}
-
-impl Heard {
-    fn bytes(&self) -> usize {
-        64 + match self {
-            Self::News { news, .. } => news.payload.len() + news.channel.len(),
-            Self::Invalid { keys, .. } => keys.iter().flatten().map(|key| key.len() + 32).sum(),
-            Self::RedirectBroken(_) => 0,
-            Self::Command(line) => line.len(),
-        }
-    }
-}
-
-/// A client that listens.
-#[derive(Debug, Default)]
-pub(crate) struct Ear {
-    id: u64,
-    inbox: Mutex<Inbox>,
-    stirred: Notify,
-}
-
-#[derive(Debug, Default)]
-struct Inbox {
-    heard: VecDeque<Heard>,
-    bytes: usize,
-    /// Since when it has been well behind.
-    behind: Option<Instant>,
-    is_full: bool,
-}
-
-impl Ear {
-    /// That of the connection of this number.
-    pub(crate) fn new(id: u64) -> Arc<Self> {
-        Arc::new(Self { id, ..Self::default() })
-    }
-
-    fn inbox(&self) -> MutexGuard<'_, Inbox> {
-        self.inbox.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Keeps something until the client takes it.
-    pub(crate) fn hear(&self, heard: Heard) {
-        let mut inbox = self.inbox();
-        inbox.bytes += heard.bytes();
-        let is_slow = inbox.bytes > BEHIND_BYTES
-            && inbox.behind.get_or_insert_with(Instant::now).elapsed() > BEHIND_FOR;
-        if is_slow || inbox.bytes > BEHIND_BYTES_MAX {
-            inbox.is_full = true;
-            inbox.heard.clear();
-        } else {
-            inbox.heard.push_back(heard);
-        }
-        drop(inbox);
-        self.stir();
-    }
-
-    /// Wakes its connection.
-    pub(crate) fn stir(&self) {
-        self.stirred.notify_one();
-    }
-
-    /// How many messages there are; `None` if the client is too far behind, and has to go.
-    pub(crate) fn waiting(&self) -> Option<usize> {
-        let inbox = self.inbox();
-        (!inbox.is_full).then_some(inbox.heard.len())
-    }
-
-    /// The next message, if there is one.
-    pub(crate) fn next(&self) -> Option<Heard> {
-        let mut inbox = self.inbox();
-        let next = inbox.heard.pop_front();
-        if let Some(heard) = &next {
-            inbox.bytes -= heard.bytes();
-        }
-        if inbox.bytes <= BEHIND_BYTES {
-            inbox.behind = None;
-        }
-        next
-    }
-
-    /// Resolves when there may be a message.
-    pub(crate) async fn stirred(&self) {
-        self.stirred.notified().await;
-    }
-}
+use tokio::sync::mpsc;
 
 /// By how and to what they listen.
 type Topics = BTreeMap<(Topic, Bytes), BTreeMap<u64, Arc<Ear>>>;
 
 /// See the module's first lines.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub(crate) struct Hub {
     topics: RwLock<Topics>,
+    /// Bytes of messages that are not taken yet, and how many there may be.
+    kept: Arc<AtomicUsize>,
+    kept_max: usize,
     last: AtomicU64,
     /// Questions to other nodes, by number: who waits for the answers.
     asked: Mutex<BTreeMap<u64, Answers>>,
@@ -133,6 +34,29 @@ pub(crate) struct Hub {
 pub(crate) type Answers = mpsc::UnboundedSender<(NodeId, Tally)>;
 
 impl Hub {
+    /// One that keeps so many bytes of messages at most.
+    pub(crate) fn new(kept_max: usize) -> Self {
+        Self {
+            topics: RwLock::default(),
+            kept: Arc::default(),
+            kept_max,
+            last: AtomicU64::default(),
+            asked: Mutex::default(),
+            silent: Mutex::default(),
+        }
+    }
+
+    /// Lets those go who are furthest behind, until there is room for a while.
+    fn make_room(&self, topics: &Topics) {
+        let ears: BTreeMap<_, _> = topics.values().flatten().collect();
+        let mut ears = Vec::from_iter(ears.into_values().map(|ear| (ear.behind(), ear)));
+        ears.sort_by_key(|(behind, _)| Reverse(*behind));
+        let is_crowded = || self.kept.load(Relaxed) > self.kept_max / 8 * 7;
+        for (_, ear) in ears.into_iter().take_while(|(behind, _)| *behind > 0 && is_crowded()) {
+            ear.let_go();
+        }
+    }
+
     fn topics_mut(&self) -> std::sync::RwLockWriteGuard<'_, Topics> {
         self.topics.write().unwrap_or_else(PoisonError::into_inner)
     }
@@ -164,11 +88,14 @@ impl Hub {
         };
         match question {
             Question::Publish(news) => {
-                let (news, kind) = (Arc::new(news.clone()), kind(news.is_sharded));
+                if self.kept.load(Relaxed) > self.kept_max {
+                    self.make_room(&topics);
+                }
+                let (kept, kind) = (Kept::new(news.clone(), &self.kept), kind(news.is_sharded));
                 let mut count = 0;
                 let mut tell = |kind, topic: &Bytes, ears: &BTreeMap<u64, Arc<Ear>>| {
                     let heard =
-                        Heard::News { topic: kind, name: topic.clone(), news: news.clone() };
+                        Heard::News { topic: kind, name: topic.clone(), kept: kept.clone() };
                     ears.values().for_each(|ear| ear.hear(heard.clone()));
                     count += ears.len() as u64;
                 };
@@ -241,6 +168,7 @@ impl Hub {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kv::News;
 
     fn publish(hub: &Hub, channel: &'static str, payload: Bytes) -> Tally {
         let channel = Bytes::from_static(channel.as_bytes());
@@ -249,7 +177,7 @@ mod tests {
 
     #[test]
     fn messages_come_by_channel_and_by_pattern() {
-        let hub = Hub::default();
+        let hub = Hub::new(usize::MAX);
         let (one, other) = (Ear::new(1), Ear::new(2));
         hub.listen(&one, Topic::Channel, &Bytes::from_static(b"news"));
         hub.listen(&one, Topic::Pattern, &Bytes::from_static(b"n*"));
@@ -267,7 +195,7 @@ mod tests {
 
     #[test]
     fn who_is_too_far_behind_has_to_go() {
-        let hub = Hub::default();
+        let hub = Hub::new(usize::MAX);
         let ear = Ear::new(1);
         hub.listen(&ear, Topic::Channel, &Bytes::from_static(b"c"));
         let megabyte = Bytes::from(vec![0; 1024 * 1024]);
@@ -277,5 +205,27 @@ mod tests {
         assert_eq!(ear.waiting(), Some(31));
         publish(&hub, "c", megabyte);
         assert_eq!(ear.waiting(), None);
+    }
+
+    #[test]
+    fn when_all_together_are_too_far_behind_the_last_goes() {
+        let hub = Hub::new(100_000);
+        let ears = [(1, "slow"), (2, "busy"), (3, "busy")].map(|(id, channel)| {
+            let ear = Ear::new(id);
+            hub.listen(&ear, Topic::Channel, &Bytes::from_static(channel.as_bytes()));
+            ear
+        });
+        for (channel, count, waiting) in [
+            ("slow", 7, [Some(7), Some(0), Some(0)]),
+            ("busy", 3, [Some(7), Some(3), Some(3)]),
+            ("busy", 1, [None, Some(4), Some(4)]),
+        ] {
+            (0..count).for_each(|_| drop(publish(&hub, channel, Bytes::from(vec![0; 10_000]))));
+            assert_eq!(ears.each_ref().map(|ear| ear.waiting()), waiting);
+        }
+        // Their long lists count, too.
+        (0..1_000).for_each(|_| drop(publish(&hub, "busy", Bytes::new())));
+        assert_eq!((ears[1].waiting(), ears[2].waiting()), (None, None));
+        assert_eq!(hub.kept.load(Relaxed), 0);
     }
 }

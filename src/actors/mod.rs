@@ -15,6 +15,7 @@ pub mod config;
 mod cycles;
 mod detours;
 mod doors;
+mod ear;
 mod feeds;
 mod gc;
 pub mod group;

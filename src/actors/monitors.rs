@@ -1,6 +1,6 @@
 //! MONITOR: connections that are shown what the clients of this node send, and what scripts do here.
 
-use crate::actors::hub::{Ear, Heard};
+use crate::actors::ear::{Ear, Heard};
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};

@@ -45,6 +45,8 @@ pub struct Life {
 pub struct DiskNews {
     /// It is nearly full. Written by the GC worker.
     pub low: AtomicBool,
+    /// It is too full even for scripts. Written by the GC worker.
+    pub scant: AtomicBool,
     /// Bytes that it takes until then. Written by the GC worker.
     pub room: AtomicU64,
     /// Large rows are packed on it: every node can read them. Written by the poller.

@@ -105,7 +105,7 @@ impl Shared {
             finding: Finding::default(),
             moving: Moving::default(),
             transfers: Transfers::default(),
-            hub: Hub::default(),
+            hub: Hub::new(Budgets::default().seldom),
             policies: Policies::default(),
             trackers: Trackers::default(),
             feeds: Feeds::default(),

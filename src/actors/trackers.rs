@@ -3,7 +3,7 @@
 //! Must always hold: a key is noted before it is read, and is not forgotten without its readers being told. To tell
 //! too much does no harm. As in Redis, a key is known by its name, whatever its database.
 
-use crate::actors::hub::{Ear, Heard};
+use crate::actors::ear::{Ear, Heard};
 use crate::database::shown;
 use crate::ids::{GroupId, Index};
 use crate::kv::acl::Rights;

@@ -15,6 +15,7 @@ use super::spec::flag;
 use super::whole::ClusterWide;
 use super::words::Words;
 use crate::ids::{Bucket, NodeId};
+use crate::shard::bucket_of;
 use bytes::Bytes;
 pub use options::{
     Condition, Deadline, Describe, ExpireCondition, Expiry, GetExpiry, ScanPage, TtlUnit,
@@ -334,27 +335,44 @@ impl Command {
     /// Whether it may add data; refused while the disk is nearly full.
     #[must_use]
     pub fn grows(&self) -> bool {
+        self.may_grow(true)
+    }
+
+    /// The same where scripts are left to find that out as they run.
+    #[must_use]
+    pub fn grows_without_scripts(&self) -> bool {
+        self.may_grow(false)
+    }
+
+    fn may_grow(&self, with_scripts: bool) -> bool {
         match self {
-            Self::Words(words) => return words.spec().is(flag::DENYOOM),
-            Self::Limited { command, .. } | Self::Traced(command) => return command.grows(),
-            Self::Together { commands, .. } => return commands.iter().any(Self::grows),
-            _ => {}
+            Self::Words(words) => words.spec().is(flag::DENYOOM),
+            Self::Limited { command, .. } | Self::Traced(command) => command.may_grow(with_scripts),
+            Self::Together { commands, .. } => commands.iter().any(|it| it.may_grow(with_scripts)),
+            Self::Eval(_) | Self::Call { .. } | Self::Script(ScriptCommand::Load(_)) => {
+                with_scripts && self.is_write()
+            }
+            Self::Script(ScriptCommand::Function(command)) => {
+                matches!(**command, FunctionCommand::Load(..) | FunctionCommand::Restore(..))
+            }
+            // Into another bucket a collection is copied.
+            Self::Rename { from, to, .. } | Self::Move { from, to } => {
+                bucket_of(from) != bucket_of(to)
+            }
+            Self::GetDel { .. }
+            | Self::Del { .. }
+            | Self::Expire { .. }
+            | Self::Persist { .. }
+            | Self::GetEx { .. }
+            | Self::Watch { .. }
+            | Self::Script(_)
+            | Self::Whole { .. }
+            | Self::FlushDatabase { .. }
+            | Self::Compare { .. }
+            | Self::Save { .. }
+            | Self::Flush => false,
+            _ => self.is_write(),
         }
-        self.is_write()
-            && !matches!(
-                self,
-                Self::GetDel { .. }
-                    | Self::Del { .. }
-                    | Self::Expire { .. }
-                    | Self::Persist { .. }
-                    | Self::GetEx { .. }
-                    | Self::Watch { .. }
-                    | Self::Whole { .. }
-                    | Self::FlushDatabase { .. }
-                    | Self::Compare { .. }
-                    | Self::Save { .. }
-                    | Self::Flush
-            )
     }
 
     /// Whether it runs a script or a function, by itself or within a transaction.

@@ -6,6 +6,7 @@
 //!         1 │ session 32 bytes │ length u32 LE │ command       a command under a session
 //!         2                                                    nothing but the time (a tick)
 //!         3 │ length u32 LE │ move record                      a step in the life of a move
+//!         4                                                    the leader's disk is nearly full
 //! ```
 
 use super::command::Command;
@@ -40,6 +41,9 @@ const COMMAND: u8 = 0;
 const SESSION_COMMAND: u8 = 1;
 const TICK: u8 = 2;
 const MOVE: u8 = 3;
+const NO_ROOM: u8 = 4;
+/// The first feature level with [`Record::NoRoom`].
+pub const NO_ROOM_LEVEL: u32 = 18;
 
 /// Builds a payload.
 #[derive(Debug)]
@@ -63,6 +67,13 @@ impl EntryBuilder {
     pub fn of_level(mut self, level: u32) -> Self {
         let known = VERSIONS.iter().rfind(|(_, first)| *first <= level);
         self.bytes[0] = known.unwrap_or(&VERSIONS[0]).0;
+        self
+    }
+
+    /// Begins with [`Record::NoRoom`], which is not counted.
+    #[must_use]
+    pub fn without_room(mut self) -> Self {
+        self.bytes.push(NO_ROOM);
         self
     }
 
@@ -151,6 +162,8 @@ pub enum Record {
     Tick,
     /// A step in the life of a move.
     Move(Box<MoveRecord>),
+    /// No script behind it in this entry may begin to add data.
+    NoRoom,
 }
 
 impl Record {
@@ -210,6 +223,7 @@ impl<'a> EntryReader<'a> {
                 Ok(Record::Command(self.body()?, Some(session)))
             }
             TICK => Ok(Record::Tick),
+            NO_ROOM => Ok(Record::NoRoom),
             MOVE => Ok(Record::Move(Box::new(self.body()?))),
             other => Err(PayloadError::Kind(other)),
         }
@@ -245,13 +259,14 @@ mod tests {
             lowest_unanswered: 2,
             expires: UnixMillis(u64::MAX),
         };
-        let mut builder = EntryBuilder::new(UnixMillis(77));
+        let mut builder = EntryBuilder::new(UnixMillis(77)).without_room();
         builder.push(&get, None);
         builder.push(&del, Some(session));
         builder.push_tick();
         let cancel = MoveRecord::Cancel { id: MoveId { source: GroupId(1), number: 300 } };
         builder.push_move(&cancel);
         let records = vec![
+            Record::NoRoom,
             Record::Command(get, None),
             Record::Command(del, Some(session)),
             Record::Tick,

@@ -213,6 +213,15 @@ impl ReplyError {
         Self::new("CROSSSLOT", text)
     }
 
+    /// The disk is nearly full. Scripts see it, so its words stay.
+    #[must_use]
+    pub fn no_room() -> Self {
+        Self::new(
+            "OOM",
+            "the disk is nearly full: only deletes are taken until there is room (not done)",
+        )
+    }
+
     /// A value over the replicated limit. What apply answers is part of the state, so its words stay; see
     /// [`ReplyError::in_redis_words`].
     #[must_use]

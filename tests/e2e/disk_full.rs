@@ -126,6 +126,10 @@ fn deletes_make_room_on_a_full_disk() {
         assert!(written < 1000, "so much fits nowhere");
     };
     assert!(refused.to_string().contains("disk"), "{refused}");
+    // One bucket, so that they travel together.
+    client.send(b"SET {room:0}x 1\r\nEXISTS room:0\r\n").expect("taken");
+    let [_, exists] = [(); 2].map(|()| client.read().expect("a reply"));
+    assert_eq!(exists, Reply::Integer(1), "a read is refused with its neighbour");
     for n in 0..written {
         assert_eq!(client.command(&["DEL", &format!("room:{n}")]), Reply::Integer(1));
     }
@@ -187,7 +191,7 @@ fn what_is_deleted_is_given_back() {
     const VALUE_BYTES: u64 = 10_000;
     /// Most of it is the log, which keeps files of a fixed size, whatever was written.
     const MEGABYTES_LEFT_MAX: u64 = 500;
-    let permit = gate::half();
+    let permit = gate::little();
     let Some(mount) = Mount::memory(scale::pick(12_288, 4096), "rw") else {
         return;
     };

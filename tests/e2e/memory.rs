@@ -196,6 +196,33 @@ fn small_nodes_tell_long_lists_to_several_clients() {
     small.check(&format!("{elements} elements to {clients} clients"));
 }
 
+#[test]
+fn large_transactions_wait_for_each_other() {
+    const COMMANDS: usize = 1_000;
+    let Some(small) = Small::start("transactions") else { return };
+    let cluster = &small.cluster;
+    let push = request(&[b"RPUSH", b"list", &[b'x'; 12_000]]);
+    let open = || {
+        let mut client = cluster.client(1);
+        client.send(&[request(&[b"MULTI"]), push.repeat(COMMANDS)].concat()).expect("taken");
+        (0..=COMMANDS).for_each(|_| assert!(!client.read().expect("a reply").is_error()));
+        client
+    };
+    // Two have room, and one at a time goes on without.
+    let mut first = [open(), open(), open()];
+    thread::scope(|scope| {
+        let last = scope.spawn(open);
+        let mut observer = cluster.client(1);
+        while field(&mut observer, "memory", "clients_waiting_for_memory") == 0 {
+            assert!(!last.is_finished(), "it has not waited");
+            thread::sleep(Duration::from_millis(10));
+        }
+        first.iter_mut().for_each(|client| assert!(client.command(&["DISCARD"]).is_ok()));
+        let done = last.join().expect("it goes on").command(&["EXEC"]);
+        assert!(matches!(done, Reply::Array(replies) if replies.len() == COMMANDS));
+    });
+}
+
 /// A dump of 600 KB: a stream whose one entry has 26 million fields and values, each "1".
 fn dump_of_many_fields() -> Vec<u8> {
     // LZF: the last byte again, 264 times. In a list pack the number 1 is two such bytes.

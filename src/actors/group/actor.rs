@@ -1,7 +1,7 @@
 //! The group actor: a shell around the driver. It carries events in and effects out, survives panics by
 //! building the driver anew from the store, and decides nothing.
 //!
-//! A driver is made in `building`; what it decides is carried out in `effects`.
+//! A driver is made in `building`; what it decides is carried out in `effects`; its time is in `timing`.
 //!
 //! Mailbox: `limits::GROUP_MAILBOX` messages, each a batch. When it is full, a peer's batch is dropped
 //! and counted (Raft sends again), a client's batch is answered "busy, not done" by whoever tried to send it;
@@ -10,12 +10,13 @@
 
 mod effects;
 mod figures;
+mod timing;
 
 use super::building::{BuildError, Core, GroupSeed, build};
 use super::caretaker::Wish;
 use super::driver::Driver;
 use super::era::Line;
-use super::event::{ApplyItem, Effects, Event, Lead, Now};
+use super::event::{ApplyItem, Effects, Event, Lead};
 use super::intake::Intake;
 use super::message::GroupMessage;
 use crate::actors::apply::Failure;
@@ -67,9 +68,6 @@ pub struct GroupActor {
     /// When peers of an earlier era were last told so.
     pub(super) told_era: BTreeMap<NodeId, MonoMillis>,
 }
-
-/// The median of the voters' clocks is taken anew after this, milliseconds; until then it goes on by itself.
-const MEDIAN_MILLIS: u64 = 5;
 
 impl GroupActor {
     /// A replica that will be built when the actor starts.
@@ -343,12 +341,14 @@ impl GroupActor {
             let room = self.seed.shared.disk.room.load(Relaxed);
             core.driver.set_log_worth(self.seed.board.stats().bytes.min(room / 2));
         }
+        core.driver.set_disk_scant(self.seed.shared.disk.scant.load(Relaxed));
         let is_health = matches!(event, Event::Health { .. });
         let effects = &mut self.effects;
         let handled = guarded(|| core.driver.handle(event, now, effects));
         match handled.and_then(|()| guarded(|| self.carry_out(context))) {
             Ok(()) => {
-                self.seed.board.set_observes(core_observes(self.core.as_ref()));
+                let observes = self.core.as_ref().is_some_and(|core| core.driver.can_observe());
+                self.seed.board.set_observes(observes);
                 if let Some(is_fresh) = self.core.as_mut().and_then(|core| core.driver.is_fresh()) {
                     self.seed.board.fresh.store(is_fresh, Relaxed);
                 }
@@ -362,48 +362,6 @@ impl GroupActor {
         }
     }
 
-    /// The clock runs exactly while the replica is awake: what sleeps has no timer, and costs nothing.
-    fn keep_time(&mut self, context: &mut Context<Self>) {
-        let Some(core) = &self.core else { return };
-        let shared = &self.seed.shared;
-        match (core.driver.is_asleep(), self.ticking) {
-            (false, None) => {
-                self.ticking = Some(context.run_interval(limits::TICK, Self::tick));
-                shared.life.awake.fetch_add(1, Relaxed);
-                shared.life.alarms.set(self.seed.group, None);
-            }
-            (true, Some(_)) if !core.driver.knows(&shared.health()) => {
-                // It was not told, because its mailbox was full.
-                let health = shared.health();
-                self.run(Event::Health { health, spread_ticks: 1 }, context);
-            }
-            (true, Some(_)) => {
-                self.stop_time(context);
-                if std::mem::take(&mut self.apply_unhurried) {
-                    self.seed.apply.hurry();
-                }
-                self.publish_metrics();
-                self.set_alarm();
-            }
-            // It was only looked at.
-            (true, None) => self.set_alarm(),
-            (false, Some(_)) => {}
-        }
-    }
-
-    pub(super) fn stop_time(&mut self, context: &mut Context<Self>) {
-        if let Some(ticking) = self.ticking.take() {
-            context.cancel_future(ticking);
-            self.seed.shared.life.awake.fetch_sub(1, Relaxed);
-        }
-    }
-
-    fn set_alarm(&mut self) {
-        let now = self.now();
-        let Some(core) = &self.core else { return };
-        self.seed.shared.life.alarms.set(self.seed.group, core.driver.wants_waking(now));
-    }
-
     /// Tells who leads; the peers are told if it is this replica no more.
     pub(super) fn publish(&self, lead: Lead) {
         let (board, shared) = (&self.seed.board, &self.seed.shared);
@@ -413,52 +371,6 @@ impl GroupActor {
         }
         board.publish(lead);
         shared.life.lead_changes.fetch_add(1, Relaxed);
-    }
-
-    fn now(&mut self) -> Now {
-        let mono = self.seed.shared.mono();
-        let Some(core) = &self.core else { return Now { mono, median: None } };
-        let median = match self.median {
-            Some((at, median)) if mono.since(at) < MEDIAN_MILLIS => {
-                median.map(|median| UnixMillis(median.0 + mono.since(at)))
-            }
-            _ => {
-                let shared = &self.seed.shared;
-                let median =
-                    shared.peers.clocks.median(shared.node, &core.voters, shared.wall(), mono);
-                self.median = Some((mono, median));
-                median
-            }
-        };
-        Now { mono, median }
-    }
-
-    fn tick(&mut self, context: &mut Context<Self>) {
-        let now = self.seed.shared.mono();
-        // After a stall all the ticks that were missed come at once: it is one.
-        let half = limits::TICK / 2;
-        let early =
-            self.last_tick.is_some_and(|last| Duration::from_millis(now.since(last)) < half);
-        if early {
-            return;
-        }
-        self.last_tick = Some(now);
-        if std::mem::take(&mut self.apply_unhurried) {
-            self.seed.apply.hurry();
-        }
-        if self.core.is_some() {
-            self.run(Event::Tick, context);
-        }
-        if self.core.as_ref().is_some_and(|core| core.driver.wants_measure()) {
-            self.run(Event::Measure, context);
-        }
-        self.metrics_in = self.metrics_in.saturating_sub(1);
-        if self.metrics_in == 0 {
-            self.metrics_in = limits::METRICS_TICKS;
-            if let Err(panicked) = guarded(|| self.publish_metrics()) {
-                self.died(&format!("it panicked: {}", panicked.0), context);
-            }
-        }
     }
 
     /// While there is no driver, clients are told so, and peers are left to send again.
@@ -495,52 +407,7 @@ impl GroupActor {
         self.line = line;
         self.seed.board.set_era(line.era());
     }
-}
 
-fn core_observes(core: Option<&Core>) -> bool {
-    core.is_some_and(|core| core.driver.can_observe())
-}
-
-impl Actor for GroupActor {
-    type Context = Context<Self>;
-
-    fn started(&mut self, context: &mut Self::Context) {
-        context.set_mailbox_capacity(limits::GROUP_MAILBOX);
-        if self.gone {
-            // Somebody still holds its address.
-            return;
-        }
-        match self.pause.take() {
-            None => self.rebuild(context),
-            Some(pause) => {
-                context.run_later(pause, Self::rebuild);
-            }
-        }
-    }
-}
-
-impl Supervised for GroupActor {
-    fn restarting(&mut self, _: &mut Self::Context) {
-        // `started` runs next, and rebuilds. The context, and every timer in it, is a new one.
-        self.core = None;
-        if self.ticking.take().is_some() {
-            self.seed.shared.life.awake.fetch_sub(1, Relaxed);
-        }
-    }
-}
-
-impl Handler<GroupMessage> for GroupActor {
-    type Result = ();
-
-    fn handle(&mut self, message: GroupMessage, context: &mut Self::Context) {
-        let handled = guarded(|| self.take(message, context));
-        if let Err(panicked) = handled {
-            self.died(&format!("it panicked: {}", panicked.0), context);
-        }
-    }
-}
-
-impl GroupActor {
     fn take(&mut self, message: GroupMessage, context: &mut Context<Self>) {
         match message {
             GroupMessage::Event(event) => self.run(event, context),
@@ -591,6 +458,45 @@ impl GroupActor {
             // It takes no part anyway.
             GroupMessage::OldDisk => {}
             GroupMessage::Panic => panic!("asked to, by a debug command"),
+        }
+    }
+}
+
+impl Actor for GroupActor {
+    type Context = Context<Self>;
+
+    fn started(&mut self, context: &mut Self::Context) {
+        context.set_mailbox_capacity(limits::GROUP_MAILBOX);
+        if self.gone {
+            // Somebody still holds its address.
+            return;
+        }
+        match self.pause.take() {
+            None => self.rebuild(context),
+            Some(pause) => {
+                context.run_later(pause, Self::rebuild);
+            }
+        }
+    }
+}
+
+impl Supervised for GroupActor {
+    fn restarting(&mut self, _: &mut Self::Context) {
+        // `started` runs next, and rebuilds. The context, and every timer in it, is a new one.
+        self.core = None;
+        if self.ticking.take().is_some() {
+            self.seed.shared.life.awake.fetch_sub(1, Relaxed);
+        }
+    }
+}
+
+impl Handler<GroupMessage> for GroupActor {
+    type Result = ();
+
+    fn handle(&mut self, message: GroupMessage, context: &mut Self::Context) {
+        let handled = guarded(|| self.take(message, context));
+        if let Err(panicked) = handled {
+            self.died(&format!("it panicked: {}", panicked.0), context);
         }
     }
 }

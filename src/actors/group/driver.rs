@@ -2,7 +2,8 @@
 //! with the disk, the peers and the state machine. A plain struct: it is told what happened, with the
 //! time, and says what it wants done. The actor around it has nothing to decide.
 //!
-//! A unit becomes an entry in `units`, which is written and applied by `readys`; `care` looks after lead and members.
+//! A unit becomes an entry in `units`, which is written and applied by `readys`; `care` looks after lead and members,
+//! `expiry` after keys that are due.
 //!
 //! What must always hold:
 //! - a message that promises something leaves only after the sync that covers it;
@@ -11,6 +12,7 @@
 //! - whatever is told "not done" can never be done later.
 
 mod care;
+mod expiry;
 mod readys;
 mod units;
 
@@ -44,8 +46,6 @@ use std::sync::Arc;
 
 /// How long the leader waits for a tick entry that expires keys before it proposes another.
 const DUE_RETRY_MILLIS: u64 = 1_000;
-/// A group that sleeps looks at least this often whether a key is due, if it has any that expire.
-const ALARM_MILLIS_MAX: u64 = 60_000;
 /// So much log a replica keeps even if nobody is known to need it, bytes: a follower that is away for
 /// some seconds finds what it has missed, and so does everybody if this replica leads next.
 const LOG_FLOOR_BYTES: u64 = limits::LOG_KEPT_BYTES_MAX / 4;
@@ -78,11 +78,14 @@ pub struct Driver {
     tidying: Tidying,
     /// The entry that will expire what is due, and when it was proposed.
     due_entry: Option<(Index, MonoMillis)>,
+    /// Questions of peers that wait for it, each with its index from the end of their turn on.
+    questions: Vec<(Message, Option<Index>)>,
     /// How far the group's time is ahead of the voters' clocks, as the apply thread was told.
     ahead: i64,
     /// Under which name writes wait for other groups, and until when at most.
     held: Option<(u64, MonoMillis)>,
     disk_low: bool,
+    disk_scant: bool,
     /// The cluster's feature level.
     level: u32,
     stopping: bool,
@@ -150,9 +153,11 @@ impl Driver {
             is_sweep_cut: false,
             tidying: Tidying::new(applied.has_litter),
             due_entry: None,
+            questions: Vec::new(),
             ahead: 0,
             held: None,
             disk_low: false,
+            disk_scant: false,
             level: 0,
             stopping: false,
             passing: Passing::No,
@@ -183,6 +188,11 @@ impl Driver {
     /// needs the next one, for ever.
     pub fn set_log_worth(&mut self, bytes: u64) {
         self.log_worth = bytes;
+    }
+
+    /// Whether the disk is too full even for scripts, which may add data once they have removed some.
+    pub fn set_disk_scant(&mut self, is_scant: bool) {
+        self.disk_scant = is_scant;
     }
 
     /// The cluster's feature level, by which entries are written.
@@ -280,7 +290,7 @@ impl Driver {
                 self.tick(now);
                 self.shorten_log(out);
             }
-            Event::Peer(disk, messages) => self.step(disk, messages, now.mono, out),
+            Event::Peer(disk, messages) => self.step(disk, messages, now, out),
             // The turn sees to it.
             Event::Alarm => {}
             Event::Units(from, units) => self.take(from, units, now.mono, out),
@@ -359,6 +369,7 @@ impl Driver {
             && self.queued.is_empty()
             && self.reads.units() == 0
             && self.due_entry.is_none()
+            && self.questions.is_empty()
             && !self.caring
             && self.leaving.is_empty()
             && !self.passing.holds()
@@ -393,19 +404,6 @@ impl Driver {
         self.neighbours.knows(health)
     }
 
-    /// When a leader that sleeps has to expire a key, by the clock of `now`.
-    #[must_use]
-    pub fn wants_waking(&self, now: Now) -> Option<MonoMillis> {
-        let leads = self.lead.role == Role::Leader;
-        if leads && self.tidying.has_litter() {
-            return Some(MonoMillis(now.mono.0.saturating_add(1)));
-        }
-        let due = self.next_due.filter(|_| leads)?;
-        let wait = self.time(now).map_or(0, |time| due.0.saturating_sub(time.0));
-        // Clocks are set now and then.
-        Some(MonoMillis(now.mono.0.saturating_add(wait.clamp(1, ALARM_MILLIS_MAX))))
-    }
-
     /// A core that sleeps is not ticked, but it promised things for so many ticks.
     fn catch_up(&mut self, now: MonoMillis) {
         let tick = u64::try_from(limits::TICK.as_millis()).expect("a tick is short");
@@ -429,13 +427,7 @@ impl Driver {
         }
     }
 
-    fn step(
-        &mut self,
-        disk: Incarnation,
-        messages: Vec<Message>,
-        now: MonoMillis,
-        out: &mut Effects,
-    ) {
+    fn step(&mut self, disk: Incarnation, messages: Vec<Message>, now: Now, out: &mut Effects) {
         for message in messages {
             let is_stranger = !self.raft.membership().means(message.from, Some(disk));
             if is_stranger && message.counts_for_sender() {
@@ -443,12 +435,16 @@ impl Driver {
                 out.rejected += 1;
                 continue;
             }
+            if self.is_early(&message, now) {
+                self.questions.push((message, None));
+                continue;
+            }
             let told = (message.body == MessageBody::TimeoutNow).then_some(message.from);
             match self.raft.step(message) {
                 // It stands for election, in a term of its own.
                 Ok(()) if told.is_some() && self.raft.leader().is_none() => {
                     self.given = told.map(|leader| (self.raft.term(), leader));
-                    self.passing = Passing::Between { since: now };
+                    self.passing = Passing::Between { since: now.mono };
                 }
                 Ok(()) => {}
                 Err(
@@ -461,7 +457,7 @@ impl Driver {
             }
         }
         if !self.neighbours.own_disk_is_slow() {
-            self.raft.answer_by_lease(now.0);
+            self.raft.answer_by_lease(now.mono.0);
         }
     }
 
@@ -472,6 +468,7 @@ impl Driver {
         loop {
             self.pass_on(now.mono);
             self.expire_due(now);
+            self.pass_questions(now, out);
             self.propose_queued(now, out);
             self.ask_reads(now, out);
             if !self.raft.has_ready() {

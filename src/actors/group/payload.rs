@@ -9,6 +9,9 @@ use crate::shard::{ConfigPayload, ConfigRequest};
 use crate::time::UnixMillis;
 use bytes::Bytes;
 
+/// Larger scripts would not be taken by replicas whose disks are fuller still.
+const TOLD_BYTES_MAX: usize = 60 * 1024;
+
 /// Which state machine a group has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PayloadKind {
@@ -19,10 +22,13 @@ pub enum PayloadKind {
 }
 
 impl PayloadKind {
-    /// Whether the work may grow the data on disk.
+    /// Whether the work may grow the data on disk. Scripts that are told of a full disk see to that themselves.
     #[must_use]
-    pub fn grows(self, work: &Work) -> bool {
+    pub fn grows(self, work: &Work, tells_scripts: bool) -> bool {
         match work {
+            Work::Keys(asks) if tells_scripts && work.bytes() <= TOLD_BYTES_MAX => {
+                asks.iter().any(|ask| ask.command.grows_without_scripts())
+            }
             Work::Keys(asks) => asks.iter().any(|ask| ask.command.grows()),
             Work::Steps(steps) => steps.iter().any(MoveRecord::grows),
             Work::Change(_)
@@ -65,6 +71,15 @@ impl Payload {
         match kind {
             PayloadKind::Config => Self::Config(ConfigPayload { time, requests: Vec::new() }),
             PayloadKind::Keys => Self::Keys(EntryBuilder::new(time).of_level(level)),
+        }
+    }
+
+    /// The same, whose scripts are told that the disk is nearly full.
+    #[must_use]
+    pub fn without_room(self) -> Self {
+        match self {
+            Self::Keys(builder) => Self::Keys(builder.without_room()),
+            config @ Self::Config(_) => config,
         }
     }
 

@@ -7,7 +7,7 @@ use super::payload::PayloadKind;
 use crate::actors::liveness::{Health, PeerHealth};
 use crate::ids::{Generation, GroupId, Incarnation, Index, NodeId, Term};
 use crate::kv::migration::{Handoff, MoveId, MoveRecord};
-use crate::kv::{Command, Condition, Expiry};
+use crate::kv::{Command, Condition, Expiry, NO_ROOM_LEVEL, ScriptCommand};
 use crate::limits;
 use crate::net::message::{Answer, Ask, Outcome, Refusal, Unit, UnitId, Work};
 use crate::raft::{
@@ -43,6 +43,10 @@ struct Bench {
     applied: Index,
     /// After so many more entries nothing is left of deleted collections.
     litter: u64,
+    /// Whether the state machine takes its time.
+    is_slow: bool,
+    /// The indexes that peers were told for their reads.
+    told: Vec<Index>,
 }
 
 impl Bench {
@@ -78,6 +82,8 @@ impl Bench {
             reads: Vec::new(),
             applied: Index(0),
             litter: 0,
+            is_slow: false,
+            told: Vec::new(),
         };
         while bench.driver.status().role != Role::Leader {
             assert!(bench.now < 1_000, "nobody leads");
@@ -106,6 +112,10 @@ impl Bench {
                 }
                 events.push(Event::Persisted(LIFE, write.number));
             }
+            self.told.extend(effects.messages.iter().filter_map(|message| match message.body {
+                MessageBody::ReadIndexResponse { index, .. } => index,
+                _ => None,
+            }));
             let to_friend = effects.messages.into_iter().filter(|message| message.to == FRIEND);
             let friend = self.friend;
             let replies: Vec<_> = to_friend.filter(|_| friend).filter_map(answer).collect();
@@ -120,10 +130,18 @@ impl Bench {
                     self.applied = entries.last().unwrap().0.index;
                     self.litter = self.litter.saturating_sub(1);
                     let applied = Applied::through(LIFE, self.applied);
-                    events.push(Event::Applied(Applied { has_litter: self.litter > 0, ..applied }));
+                    let applied = Applied { has_litter: self.litter > 0, ..applied };
+                    events.extend((!self.is_slow).then_some(Event::Applied(applied)));
                 }
             }
         }
+    }
+
+    /// A key's time comes, and nothing has happened since.
+    fn let_a_key_come_due(&mut self) {
+        let next_due = Some(UnixMillis(self.now + 10));
+        self.handle(Event::Applied(Applied { next_due, ..Applied::through(LIFE, self.applied) }));
+        self.now += 20;
     }
 
     fn send(&mut self, unit: u64, command: Command) {
@@ -485,4 +503,47 @@ fn what_is_left_of_collections_goes_at_a_pace_unless_that_takes_too_long() {
     bench.now += 120_000;
     entries_in_a_second(&mut bench);
     assert_eq!(bench.litter, 0);
+}
+
+#[test]
+fn a_peer_reads_behind_the_entry_that_expires_what_is_due() {
+    let mut bench = Bench::new();
+    bench.let_a_key_come_due();
+    let (before, term) = (bench.applied, bench.driver.status().term);
+    let question = Message { from: FRIEND, to: ME, term, body: MessageBody::ReadIndex { id: 1 } };
+    bench.handle(Event::Peer(bench.disk, vec![question]));
+    assert_eq!(bench.told, [before.next()]);
+}
+
+#[test]
+fn a_read_does_not_go_by_the_time_of_an_entry_that_has_long_waited_to_be_applied() {
+    let mut bench = Bench::new();
+    bench.let_a_key_come_due();
+    bench.is_slow = true;
+    bench.handle(Event::Tick);
+    let first = bench.applied;
+    bench.now += 50;
+    bench.handle(Event::Tick);
+    assert_eq!(bench.applied, first, "nobody asks");
+    bench.send(1, Command::Get { key: Bytes::from_static(b"k") });
+    assert_eq!((bench.applied, bench.reads.len()), (first.next(), 1));
+}
+
+#[test]
+fn on_a_full_disk_scripts_run_while_all_replicas_can_be_told_and_some_room_is_left() {
+    let script = |bytes| Command::Script(ScriptCommand::Load(Bytes::from(vec![b' '; bytes])));
+    for (level, is_scant, command, is_taken) in [
+        (NO_ROOM_LEVEL, false, script(1), true),
+        (NO_ROOM_LEVEL, false, set(1), false),
+        (NO_ROOM_LEVEL, false, script(100_000), false),
+        (NO_ROOM_LEVEL, true, script(1), false),
+        (NO_ROOM_LEVEL - 1, false, script(1), false),
+    ] {
+        let mut bench = Bench::new();
+        bench.driver.set_level(level);
+        bench.driver.set_disk_scant(is_scant);
+        bench.handle(Event::DiskLow(true));
+        bench.send(1, command);
+        assert_eq!(bench.outcomes.contains(&(1, Outcome::NotDone(Refusal::DiskLow))), !is_taken);
+    }
 }

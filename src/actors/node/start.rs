@@ -21,6 +21,7 @@ use super::threads::Threads;
 use super::web::Web;
 use super::workers::Workers;
 use crate::actors::gc::{GcSeed, GcWorker};
+use crate::actors::hub::Hub;
 use crate::actors::liveness::{Warden, WardenSeed};
 use crate::actors::metrics;
 use crate::actors::old_disk;
@@ -326,6 +327,7 @@ fn share(
 ) -> Result<Arc<Shared>, StartError> {
     let mut shared = Shared::new(settings.node);
     shared.budgets = budgets;
+    shared.hub = Hub::new(budgets.seldom);
     shared.disk.packs = storage.packs.clone();
     shared.disk.unsure.store(storage.unsure, Relaxed);
     shared.requests.on_leases.store(settings.lease_reads, Relaxed);

@@ -18,7 +18,8 @@ use super::held::Held;
 use super::output::Output;
 use super::silence::Silence;
 use super::transaction::Transaction;
-use super::turn::{Few, Turn, ValueSize};
+use super::turn::{Few, Turn};
+use super::values::ValueSize;
 use super::{cluster, together};
 use crate::actors::doors::Guest;
 use crate::actors::rounds::Round;
@@ -100,6 +101,11 @@ impl Pending {
         error.code == "NOPERM" && self.found.is_some_and(|found| found.spec().is(flag::BLOCKING))
     }
 
+    /// The words by which the size of its reply is remembered.
+    fn words(&self) -> &[Bytes] {
+        self.within.first().map_or(&self.request.arguments[..], |(_, words)| words)
+    }
+
     /// Whether it certainly changes nothing.
     fn only_reads(&self) -> bool {
         self.found.is_some_and(|found| found.spec().is(flag::READONLY))
@@ -111,6 +117,8 @@ struct Inlet {
     buffer: BytesMut,
     /// The room that large ones take.
     held: Held,
+    /// That which an open transaction takes, and for how many bytes.
+    queued: (Held, usize),
     guest: Guest,
 }
 
@@ -119,6 +127,17 @@ impl Inlet {
     fn answered<S>(&mut self, output: &mut Output<'_, S>) {
         self.held.answered();
         output.holds_requests = false;
+    }
+
+    /// Waits until more may be read, behind a transaction and a request of so many bytes. Always in this order: who
+    /// has room for a request waits for nobody who wants it.
+    async fn hold(&mut self, transaction: usize, request: usize) {
+        let (queued, before) = &mut self.queued;
+        if transaction < std::mem::replace(before, transaction) {
+            queued.answered();
+        }
+        queued.hold(transaction).await;
+        self.held.hold(request).await;
     }
 }
 
@@ -182,7 +201,8 @@ impl Connection {
         let mut output =
             Output::new(stream, self.caller.entry.clone(), self.caller.port.registry.clone());
         let guest = self.caller.router.shared().closing.doors.enter();
-        let mut inlet = Inlet { buffer: BytesMut::new(), held, guest };
+        let queued = (Held::new(self.caller.port.registry.queued.clone()), 0);
+        let mut inlet = Inlet { buffer: BytesMut::new(), held, queued, guest };
         let mut is_last = false;
         loop {
             self.caller.entry.holds(decoder.held_bytes().saturating_add(inlet.buffer.len()));
@@ -216,9 +236,10 @@ impl Connection {
                 }
                 // What has arrived by then is still answered.
                 is_last = inlet.guest.must_go();
+                let wanted = decoder.wanted_bytes().max(inlet.buffer.len());
                 tokio::select! {
                     biased;
-                    () = inlet.held.hold(decoder.wanted_bytes().max(inlet.buffer.len())) => {}
+                    () = inlet.hold(self.transaction.bytes(), wanted) => {}
                     () = self.caller.entry.killed() => return Ok(()),
                 }
                 let left = self.idle_time_left();
@@ -402,14 +423,14 @@ impl Connection {
     ) -> std::io::Result<Reply> {
         let mut alone = Batch::new(start, &self.value_size, 1);
         self.data(&mut alone, command, output).await?;
-        Ok(self.finish(&mut alone.turn).await.into_iter().next().unwrap_or(Reply::Nil))
+        Ok(self.finish(&mut alone.turn, 0).await.into_iter().next().unwrap_or(Reply::Nil))
     }
 
-    /// The replies to a turn, once there is room for them.
-    async fn finish(&mut self, turn: &mut Turn) -> Few<Reply> {
+    /// The replies to a turn, once there is room for them: for `known` bytes at least.
+    async fn finish(&mut self, turn: &mut Turn, known: usize) -> Few<Reply> {
         if turn.asks_for_values() {
             let likely = self.caller.port.registry.sizes.likely();
-            self.answers.hold(turn.string_bytes(&self.value_size, likely)).await;
+            self.answers.hold(turn.string_bytes(&self.value_size, likely).max(known)).await;
         }
         turn.finish(&self.caller.router, self.caller.mode()).await
     }
@@ -446,6 +467,7 @@ async fn next<S: AsyncRead + AsyncWrite + Unpin>(
         read = output.read(&mut inlet.buffer) => read.map(Next::Read),
         () = inlet.guest.told_to_go(), if is_between => Ok(Next::MustGo),
         () = inlet.held.outstayed() => Ok(Next::Outstayed),
+        () = inlet.queued.0.outstayed() => Ok(Next::Outstayed),
         () = listening.stirred() => Ok(Next::News),
         () = async { tokio::time::sleep(idle_time_left.unwrap_or_default()).await },
             if idle_time_left.is_some() => Ok(Next::MustGo),

@@ -42,6 +42,7 @@ mod survey;
 mod together;
 mod transaction;
 mod turn;
+mod values;
 
 pub(crate) use context::PortSettings;
 pub(crate) use kind::PortKind;

@@ -10,7 +10,7 @@ use super::registry::{Entry, Registry};
 use crate::actors::tallies::Counter;
 use crate::kv::Reply;
 use crate::kv::flow::Head;
-use crate::net::resp::{RespVersion, Unfinished, encode, encode_push};
+use crate::net::resp::{RespVersion, Unfinished, begin_push, encode, encode_push};
 use bytes::{Buf, BytesMut};
 use std::io;
 use std::pin::pin;
@@ -21,6 +21,8 @@ use tokio::time::sleep;
 
 /// So many bytes are gathered before they are written in the middle of a pipeline.
 const GATHERED_BYTES: usize = 1024 * 1024;
+/// The same for messages, of which thousands of listeners may each have a copy.
+const PUSHED_BYTES: usize = 24 * 1024;
 /// A buffer that grew beyond this is given back, bytes.
 const KEPT_BYTES: usize = 256 * 1024;
 /// How long a client may take nothing of what it asked for.
@@ -94,8 +96,18 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
     /// # Errors
     /// When the client is gone, killed, or takes nothing.
     pub(super) async fn push(&mut self, items: &[Reply], version: RespVersion) -> io::Result<()> {
-        encode_push(items, version, &mut self.gathered);
-        if self.gathered.len() > GATHERED_BYTES { self.write().await } else { Ok(()) }
+        match items.split_last() {
+            Some((Reply::Bulk(payload), first)) if payload.len() > PUSHED_BYTES => {
+                begin_push(first, payload.len(), version, &mut self.gathered);
+                for piece in payload.chunks(PUSHED_BYTES) {
+                    self.gathered.extend_from_slice(piece);
+                    self.write().await?;
+                }
+                self.gathered.extend_from_slice(b"\r\n");
+            }
+            _ => encode_push(items, version, &mut self.gathered),
+        }
+        if self.gathered.len() > PUSHED_BYTES { self.write().await } else { Ok(()) }
     }
 
     /// Appends a line that is no reply.
@@ -270,7 +282,7 @@ mod tests {
     const AHEAD_BYTES: usize = 4 * GATHERED_BYTES;
 
     fn registry() -> Arc<Registry> {
-        Arc::new(Registry::new(2, &Budgets { ahead: AHEAD_BYTES, ..Budgets::default() }))
+        Arc::new(Registry::new(2, &Budgets { seldom: AHEAD_BYTES, ..Budgets::default() }))
     }
 
     fn entry(registry: &Registry) -> Arc<Entry> {
@@ -302,6 +314,22 @@ mod tests {
         output.finish(false).await.unwrap();
         drop(ours);
         assert_eq!(reader.await.unwrap(), 5 * (GATHERED_BYTES + "$1048576\r\n\r\n".len()) + 5);
+    }
+
+    #[tokio::test]
+    async fn a_large_message_is_never_copied_whole() {
+        let registry = registry();
+        let (mut ours, mut theirs) = tokio::io::duplex(2 * GATHERED_BYTES);
+        let mut output = Output::new(&mut ours, entry(&registry), registry.clone());
+        let items = [Reply::text("message"), large()];
+        output.push(&items, RespVersion::Resp3).await.unwrap();
+        assert!((1..=4 * PUSHED_BYTES).contains(&output.gathered.capacity()));
+        output.write().await.unwrap();
+        drop(ours);
+        let (mut came, mut whole) = (Vec::new(), BytesMut::new());
+        theirs.read_to_end(&mut came).await.unwrap();
+        encode_push(&items, RespVersion::Resp3, &mut whole);
+        assert!(came == whole);
     }
 
     #[tokio::test]

@@ -11,7 +11,7 @@ use super::latency::Spikes;
 use super::pause::Pause;
 use super::sizes::Sizes;
 use super::slowlog::SlowLog;
-use crate::actors::hub::Ear;
+use crate::actors::ear::Ear;
 use crate::actors::process;
 use crate::budgets::Budgets;
 use crate::kv::Words;
@@ -36,6 +36,8 @@ pub(crate) struct Registry {
     pub room: Arc<Room>,
     /// Where they keep large answers.
     pub answers: Arc<Room>,
+    /// Where they keep large transactions.
+    pub queued: Arc<Room>,
     /// Where they keep what is read ahead.
     pub(super) ahead: AheadRoom,
     /// How large values are that clients get here, about.
@@ -170,7 +172,8 @@ impl Registry {
             connections_max,
             room: Arc::new(Room::new(LARGE_REQUEST_BYTES_MAX)),
             answers: Arc::new(Room::new(budgets.answers)),
-            ahead: AheadRoom::new(budgets.ahead),
+            queued: Arc::new(Room::new(budgets.seldom)),
+            ahead: AheadRoom::new(budgets.seldom),
             sizes: Sizes::default(),
             connections: Mutex::default(),
             last_id: AtomicU64::new(0),

@@ -167,6 +167,11 @@ impl Transaction {
         Ok(parsed)
     }
 
+    /// Bytes that the queue takes in memory, about: as words, and as commands.
+    pub(super) fn bytes(&self) -> usize {
+        self.queue.as_ref().map_or(0, |queue| queue.kept_bytes + queue.bytes)
+    }
+
     /// What is queued.
     pub(super) fn queued(&self) -> &[(Resolved, Vec<Bytes>)] {
         self.queue.as_ref().map_or(&[], |queue| &queue.words)

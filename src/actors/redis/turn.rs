@@ -8,7 +8,11 @@
 //! does not fit waits for the next turn, which begins when this one is answered: two units on their way
 //! to one group might overtake each other.
 
+#[cfg(test)]
+mod tests;
+
 use super::cluster;
+use super::values::{ValueSize, strings_of, values_of};
 use crate::actors::rounds::Round;
 use crate::actors::router::{Mode, Recall, Router, Settled, Target, Ticket, trouble_reply};
 use crate::ids::{Bucket, NodeId};
@@ -22,9 +26,6 @@ use smallvec::SmallVec;
 const UNIT_BYTES_TARGET: usize = limits::ENTRY_BYTES_MAX / 2;
 /// Replies known already that a turn may gather, bytes.
 const READY_BYTES_MAX: usize = 1024 * 1024;
-/// About how many bytes of values one turn should bring. Well below what a group is ready to answer to
-/// one unit, beyond which it answers with errors.
-const VALUES_BYTES_TARGET: usize = 32 * 1024 * 1024;
 
 /// Something of each command or unit of a turn. Of a client without a pipeline that is one.
 pub(super) type Few<T> = SmallVec<[T; 1]>;
@@ -77,30 +78,6 @@ pub(super) struct Turn {
     /// Of a command that waits: what keeps it from being sent again, and the name that the leader expects.
     recall: Option<Recall>,
     name: Option<UnitId>,
-}
-
-/// How large a connection's values are, about: judged by those it got lately, and forgotten slowly.
-pub(super) struct ValueSize(usize);
-
-impl ValueSize {
-    /// Of a connection that has asked for none yet: as large as may be.
-    pub(super) fn unknown(value_bytes_max: usize) -> Self {
-        Self(value_bytes_max)
-    }
-
-    /// The largest value of a turn.
-    pub(super) fn seen(&mut self, largest: usize) {
-        self.0 = largest.max(self.0 - self.0.div_ceil(8));
-    }
-
-    /// Bytes of so many of them, if none is larger than this.
-    fn of(&self, values: usize, largest: usize) -> usize {
-        self.0.min(largest).saturating_mul(values)
-    }
-
-    fn per_turn(&self) -> usize {
-        (VALUES_BYTES_TARGET / self.0.max(1)).max(1)
-    }
 }
 
 impl Turn {
@@ -399,155 +376,4 @@ fn target_of(router: &Router, bucket: Bucket) -> Target {
 
 fn bytes_of(command: &Command) -> usize {
     crate::net::message::COMMAND_WRAPPING_BYTES + command.bytes()
-}
-
-/// How many values a command may bring.
-fn values_of(command: &Command) -> usize {
-    match command {
-        Command::Get { .. }
-        | Command::GetDel { .. }
-        | Command::GetEx { .. }
-        | Command::GetRange { .. }
-        | Command::Set { get: true, .. } => 1,
-        Command::MGet { keys } => keys.len(),
-        Command::Words(_) if !command.grows() => 1,
-        Command::Within { .. }
-        | Command::Eval(_)
-        | Command::Call { .. }
-        | Command::Limited { .. }
-        | Command::Traced(_)
-        | Command::Whole { .. } => 1,
-        Command::Together { commands, .. } => commands.iter().map(values_of).sum(),
-        _ => 0,
-    }
-}
-
-/// How many of them are strings.
-fn strings_of(command: &Command) -> usize {
-    match command {
-        Command::Words(_)
-        | Command::Within { .. }
-        | Command::Eval(_)
-        | Command::Call { .. }
-        | Command::Limited { .. }
-        | Command::Traced(_)
-        | Command::Whole { .. }
-        | Command::Together { .. } => 0,
-        command => values_of(command),
-    }
-}
-
-/// Bytes of the values in a reply; of the largest alone, if each was counted.
-pub(super) fn value_bytes(reply: &Reply, each: bool) -> usize {
-    let one = |reply: &Reply| value_bytes(reply, each);
-    match reply {
-        Reply::Bulk(value) => value.len(),
-        Reply::Array(items) if each => items.iter().map(one).max().unwrap_or(0),
-        Reply::Array(items) | Reply::Set(items) => items.iter().map(one).sum(),
-        Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Lists(pairs) => {
-            pairs.iter().map(|(key, value)| one(key) + one(value)).sum()
-        }
-        _ => 0,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::actors::shared::Shared;
-    use crate::ids::{Epoch, GroupId};
-    use crate::kv::parse::{Parsed, parse, resolve};
-    use crate::shard::{Table, local_plan};
-    use bytes::Bytes;
-    use std::sync::Arc;
-
-    const MIB: usize = 1024 * 1024;
-
-    /// Without a table each bucket is a target of its own.
-    fn router() -> Router {
-        Router::new(Arc::new(Shared::new(NodeId(1))), 0, 7)
-    }
-
-    fn turn() -> Turn {
-        Turn::new(&ValueSize::unknown(8 * MIB), 1)
-    }
-
-    fn append(value: usize) -> Command {
-        Command::Append { key: Bytes::from_static(b"k"), value: Bytes::from(vec![0; value]) }
-    }
-
-    fn mset(pairs: &[(&'static str, usize)]) -> Split {
-        let mut words = vec![Bytes::from_static(b"MSET")];
-        for (key, value) in pairs {
-            words.push(Bytes::from_static(key.as_bytes()));
-            words.push(Bytes::from(vec![0; *value]));
-        }
-        match parse(resolve(&words).unwrap(), &words) {
-            Ok(Parsed::Split(split)) => split,
-            other => panic!("{other:?}"),
-        }
-    }
-
-    #[test]
-    fn a_unit_that_grows_too_large_waits_for_the_next_turn() {
-        let (router, mut turn) = (router(), turn());
-        turn.data(&router, Bucket(1), append(20 * MIB)).unwrap();
-        turn.data(&router, Bucket(1), append(MIB)).unwrap();
-        assert!(turn.data(&router, Bucket(1), append(20 * MIB)).is_err());
-        turn.data(&router, Bucket(2), append(60 * MIB)).unwrap();
-        assert!(turn.units.iter().all(|unit| unit.bytes < limits::UNIT_BYTES_MAX));
-        let mut empty = self::turn();
-        empty.data(&router, Bucket(1), append(64 * MIB)).unwrap();
-    }
-
-    #[test]
-    fn a_turn_ends_when_a_bucket_is_heard_to_have_moved() {
-        let (router, mut turn) = (router(), turn());
-        turn.data(&router, Bucket(1), append(1)).unwrap();
-        let table = Table::found(&local_plan(1, 2)).unwrap();
-        router.shared().finding.hints.learn(Bucket(1), GroupId(2), Epoch(9), &table);
-        assert!(turn.data(&router, Bucket(1), append(1)).is_err());
-        assert!(turn.split(&router, mset(&[("a", 1), ("b", 1)])).is_err());
-    }
-
-    #[test]
-    fn a_large_split_takes_a_turn_of_its_own() {
-        let (router, mut turn) = (router(), turn());
-        turn.data(&router, Bucket(1), append(1)).unwrap();
-        turn.split(&router, mset(&[("a", 1), ("b", 1)])).unwrap();
-        let large = turn.split(&router, mset(&[("a", 20 * MIB), ("b", 20 * MIB)])).unwrap_err();
-        assert_eq!(large.parts.len(), 2);
-        self::turn().split(&router, large).unwrap();
-    }
-
-    #[test]
-    fn parts_that_do_not_fit_one_unit_go_in_two_and_nothing_follows_them() {
-        let (router, mut turn) = (router(), turn());
-        let mut split = mset(&[("a", 20 * MIB), ("b", 20 * MIB)]);
-        // As if both buckets were one group's.
-        split.parts[1].bucket = split.parts[0].bucket;
-        turn.split(&router, split).unwrap();
-        assert_eq!(turn.units.len(), 2);
-        assert!(turn.data(&router, Bucket(1), append(1)).is_err());
-    }
-
-    #[test]
-    fn the_values_of_one_turn_are_bounded_by_what_was_seen() {
-        let router = router();
-        let taken = |size: &ValueSize| {
-            let mut turn = Turn::new(size, 1);
-            let get = || Command::Get { key: Bytes::from_static(b"k") };
-            (0..2_000).take_while(|_| turn.data(&router, Bucket(1), get()).is_ok()).count()
-        };
-        let mut size = ValueSize::unknown(8 * MIB);
-        assert_eq!(taken(&size), 4);
-        size.seen(100);
-        assert_eq!(taken(&size), 4);
-        for _ in 0..50 {
-            size.seen(100);
-        }
-        assert!(taken(&size) > 1_024);
-        size.seen(64 * MIB);
-        assert_eq!(taken(&size), 1);
-    }
 }

@@ -3,6 +3,7 @@
 //! A unit is taken here, leaves in `sending`, and goes on in `answers`, or in `sweeps` if none comes.
 
 mod answers;
+mod outlook;
 mod redirects;
 mod rests;
 mod roundabout;
@@ -19,11 +20,11 @@ use crate::actors::board::Board;
 use crate::actors::metrics::RouterMetrics;
 use crate::actors::shared::Shared;
 use crate::actors::supervision::guarded;
-use crate::ids::{Bucket, GroupId, NodeId};
+use crate::ids::{GroupId, NodeId};
 use crate::limits;
 use crate::net::message::{Answer, Outcome, Refusal, Unit, UnitId, Work};
 use crate::shard::Routing;
-use crate::time::{MonoMillis, UnixMillis};
+use crate::time::MonoMillis;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -217,97 +218,6 @@ impl Router {
         self.0.borrow().shared.clone()
     }
 
-    /// The newest table, expanded.
-    #[must_use]
-    pub fn routing(&self) -> Option<Arc<Routing>> {
-        let mut inner = self.0.borrow_mut();
-        inner.refresh();
-        inner.routing.clone()
-    }
-
-    /// The group that owns a bucket.
-    #[must_use]
-    pub fn group_of(&self, bucket: Bucket) -> Option<GroupId> {
-        let mut inner = self.0.borrow_mut();
-        inner.refresh();
-        inner.owner(bucket)
-    }
-
-    /// As long as it stays the same, [`Router::group_of`] has said the same of every bucket.
-    #[must_use]
-    pub fn outlook(&self) -> (u64, usize) {
-        let mut inner = self.0.borrow_mut();
-        inner.refresh();
-        (inner.revision, inner.shared.finding.hints.changes())
-    }
-
-    /// Whether this node leads the group that owns a bucket, as far as it knows.
-    #[must_use]
-    pub fn leads(&self, bucket: Bucket) -> bool {
-        let mut inner = self.0.borrow_mut();
-        inner.refresh();
-        let leader = inner.group(Target::Bucket(bucket)).and_then(|group| inner.leader(group));
-        leader == Some(inner.shared.node)
-    }
-
-    /// Whether a read of this bucket may be answered by an observer here.
-    #[must_use]
-    pub fn observes(&self, bucket: Bucket) -> bool {
-        let mut inner = self.0.borrow_mut();
-        inner.refresh();
-        inner.group(Target::Bucket(bucket)).is_some_and(|group| inner.observes(group))
-    }
-
-    /// The feature level in force.
-    #[must_use]
-    pub fn level(&self) -> u32 {
-        let mut inner = self.0.borrow_mut();
-        inner.refresh();
-        inner.level()
-    }
-
-    /// Whether one group has all these buckets, as far as this node knows.
-    #[must_use]
-    pub fn are_together(&self, buckets: &[Bucket]) -> bool {
-        let mut inner = self.0.borrow_mut();
-        inner.refresh();
-        !inner.are_apart(buckets)
-    }
-
-    /// The largest value that may be stored, bytes.
-    #[must_use]
-    pub fn value_bytes_max(&self) -> usize {
-        let mut inner = self.0.borrow_mut();
-        inner.refresh();
-        inner.routing.as_ref().map_or(limits::VALUE_BYTES_MAX_DEFAULT, |routing| {
-            usize::try_from(routing.table().limits.value_bytes_max).unwrap_or(usize::MAX)
-        })
-    }
-
-    /// What most nodes take for the time.
-    #[must_use]
-    pub fn clock(&self) -> UnixMillis {
-        let mut inner = self.0.borrow_mut();
-        inner.refresh();
-        inner.clock(inner.shared.mono())
-    }
-
-    /// The node that leads a group, as far as this node knows.
-    #[must_use]
-    pub fn leader(&self, group: GroupId) -> Option<NodeId> {
-        let mut inner = self.0.borrow_mut();
-        inner.refresh();
-        inner.leader(group)
-    }
-
-    /// Whether a replica of a data group here has this leader.
-    pub fn follows(&self, leader: NodeId) -> bool {
-        let mut inner = self.0.borrow_mut();
-        inner.refresh();
-        let mut boards = inner.boards.iter();
-        boards.any(|(group, board)| *group != GroupId::CONFIG && board.leader() == Some(leader))
-    }
-
     /// Sends units on their way. They leave at the end of this turn of the event loop.
     pub fn submit(
         &self,
@@ -328,8 +238,7 @@ impl Router {
     ) -> Ticket {
         let units = units.into_iter();
         let (ticket, promises) = ticket(units.len());
-        let mut inner = self.0.borrow_mut();
-        inner.refresh();
+        let mut inner = self.fresh();
         let now = inner.shared.mono();
         for ((target, mut work), promise) in units.zip(promises) {
             inner.renew(&mut work);
@@ -407,62 +316,6 @@ impl Inner {
             let level = self.level();
             asks.iter_mut().for_each(|ask| ask.command.renew(level));
         }
-    }
-
-    fn level(&self) -> u32 {
-        self.routing.as_ref().map_or(1, |routing| routing.table().feature_level)
-    }
-
-    fn refresh(&mut self) {
-        let revision = self.shared.revision();
-        if revision != self.revision {
-            self.revision = revision;
-            self.routing = self.shared.routing();
-            self.boards = self.shared.boards();
-            let table = self.routing.as_ref().map(|routing| routing.table());
-            self.nodes = table.map_or_else(Vec::new, |table| table.nodes.keys().copied().collect());
-            if let Some(table) = table {
-                self.shared.finding.hints.forget(table);
-            }
-        }
-    }
-
-    /// What most nodes take for the time: this node's own clock may be the one that is wrong.
-    fn clock(&self, now: MonoMillis) -> UnixMillis {
-        let wall = self.shared.wall();
-        self.shared.peers.clocks.median(self.shared.node, &self.nodes, wall, now).unwrap_or(wall)
-    }
-
-    fn group(&self, target: Target) -> Option<GroupId> {
-        match target {
-            Target::Group(group) | Target::Replica(group, _) => Some(group),
-            Target::Bucket(bucket) => self.owner(bucket),
-        }
-    }
-
-    fn owner(&self, bucket: Bucket) -> Option<GroupId> {
-        self.shared
-            .finding
-            .hints
-            .group_of(bucket)
-            .or_else(|| self.routing.as_ref()?.group_of(bucket))
-    }
-
-    fn leader(&self, group: GroupId) -> Option<NodeId> {
-        self.shared.leader(group, self.boards.get(&group), self.routing.as_deref())
-    }
-
-    /// The node that is to answer a unit, as far as this one knows.
-    fn answerer(&self, target: Target) -> Option<NodeId> {
-        match target {
-            Target::Replica(_, node) => Some(node),
-            _ => self.leader(self.group(target)?),
-        }
-    }
-
-    /// Whether a read of this group may be answered by an observer here.
-    fn observes(&self, group: GroupId) -> bool {
-        self.boards.get(&group).is_some_and(|board| board.observes())
     }
 
     /// The node where a unit was sent does not lead its group, or cannot be asked.

@@ -1,4 +1,4 @@
-//! A unit whose commands had to go to several groups after all: its replies, gathered.
+//! A unit whose commands had to go to several groups after all, or were refused in part: its replies, gathered.
 
 use super::ticket::{Promise, Settled};
 use crate::kv::Reply;

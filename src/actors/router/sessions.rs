@@ -114,6 +114,12 @@ impl Sessions {
         }
     }
 
+    /// Whether none of these has a number but those that it was given here, for this group if any.
+    pub(super) fn has_numbered(&self, group: Option<GroupId>, asks: &[Ask]) -> bool {
+        let own = group.map(|group| client_of(self.base, group));
+        asks.iter().filter_map(|ask| ask.session).all(|session| Some(session.client) == own)
+    }
+
     /// The unit, numbered for this group, will not be sent again.
     pub(super) fn settle(&mut self, group: GroupId, work: &Work) {
         let (Work::Keys(asks), Some(session)) = (work, self.groups.get_mut(&group)) else { return };

@@ -44,10 +44,7 @@ impl Settled {
 pub fn trouble_reply(outcome: &Outcome, hint: Option<&str>) -> Reply {
     let hint = hint.unwrap_or("the cluster");
     match outcome {
-        Outcome::NotDone(Refusal::DiskLow) => ReplyError::new(
-            "OOM",
-            "the disk is nearly full: only deletes are taken until there is room (not done)",
-        ),
+        Outcome::NotDone(Refusal::DiskLow) => ReplyError::no_room(),
         Outcome::NotDone(Refusal::TooLarge) => ReplyError::err(format!(
             "the commands sent together to one group are larger than {UNIT_BYTES_MAX} bytes (not done)"
         )),

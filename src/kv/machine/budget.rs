@@ -38,6 +38,8 @@ pub(super) struct Budget {
     replies: usize,
     /// A reply was refused: what follows it must not get through beside it.
     full: bool,
+    /// The disk was nearly full when the entry was made.
+    pub(super) has_no_room: bool,
 }
 
 impl Default for Budget {
@@ -49,7 +51,7 @@ impl Default for Budget {
 
 impl Budget {
     pub(super) fn of_level(level: u32) -> Self {
-        Self { level, rows: 0, replies: 0, full: false }
+        Self { level, rows: 0, replies: 0, full: false, has_no_room: false }
     }
 
     pub(super) fn level(&self) -> u32 {

@@ -67,6 +67,10 @@ impl<R: Rows> Keeper for Writing<'_, R> {
     fn level(&self) -> u32 {
         self.machine.budget.level()
     }
+
+    fn may_grow(&self) -> bool {
+        !self.machine.budget.has_no_room
+    }
 }
 
 /// A script that only reads.
@@ -111,6 +115,10 @@ impl<R: Rows> Keeper for Reading<'_, R> {
 
     fn level(&self) -> u32 {
         self.machine.budget.for_read().level()
+    }
+
+    fn may_grow(&self) -> bool {
+        false
     }
 }
 

@@ -3,7 +3,8 @@
 //!
 //! | file | is |
 //! |---|---|
-//! | `state` | [`Machine`]: born, opened, one entry applied, one read answered, meta rows written |
+//! | `state` | [`Machine`]: born, opened, meta rows written |
+//! | `applying`, `reads` | one entry applied, one read answered |
 //! | `layout` | how rows look |
 //! | `fault` | what can go wrong |
 //! | `meta` | the row that says how far all others are |
@@ -33,6 +34,7 @@
 //! Must always hold: what a replica answers and writes depends only on its rows and on the entries, so
 //! that all replicas hold equal rows; and all state is in rows after [`Machine::flush_meta`].
 
+mod applying;
 mod bells;
 mod buckets;
 mod budget;
@@ -60,6 +62,7 @@ mod moves;
 mod notes;
 mod page;
 mod queue;
+mod reads;
 mod rehearsal;
 mod runaways;
 mod saving;

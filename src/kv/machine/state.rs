@@ -1,5 +1,4 @@
-//! The machine itself: how it is born and opened, applies an entry, answers a read, and writes down
-//! what it keeps in memory.
+//! The machine itself: what it keeps in memory, how it is born and opened, and writes that down.
 
 use super::bells::Bells;
 use super::buckets::Buckets;
@@ -7,8 +6,7 @@ use super::budget::Budget;
 use super::databases::Databases;
 use super::desk::Desk;
 use super::due::Due;
-use super::fault::{Answer, ApplyError, Fault, OpenError};
-use super::foresight::FORESEEN_COMMANDS;
+use super::fault::OpenError;
 use super::layout::Layout;
 use super::ledger::MoveLedger;
 use super::libraries::Functions;
@@ -18,19 +16,15 @@ use super::notes::Notes;
 use super::queue::Queue;
 use super::runaways::Runaways;
 use super::scripts::Scripts;
-use super::sweep::DUE_PER_TICK;
-use super::trees::{PER_ENTRY, PER_TICK, Trees};
+use super::trees::Trees;
 use super::watches::Watches;
 use crate::codec;
 use crate::controls::{Control, active};
 use crate::effort::Effort;
 use crate::ids::{Bucket, Epoch, GroupId, Index, NodeId};
-use crate::kv::command::Command;
-use crate::kv::entry::{EntryReader, Record};
 use crate::kv::events::{Interest, Notices};
 use crate::kv::migration::{LiveMarks, Moves};
-use crate::kv::reply::{Reply, ReplyError};
-use crate::kv::session::{Session, SessionLimits, SessionRef, Sessions, Verdict};
+use crate::kv::session::{Session, SessionLimits, Sessions};
 use crate::kv::trace::Trace;
 use crate::rows::{RowGeneration, Rows};
 use crate::shard::BucketRange;
@@ -141,12 +135,10 @@ pub struct Machine {
     /// What they have taken in time.
     pub(super) effort: Effort,
     pub(super) runaways: Runaways,
-    queue: Queue,
+    pub(super) queue: Queue,
 }
 
 const SESSION: &[u8] = b"session";
-/// From this feature level on the reply to a read under a session is kept, too.
-const KEPT_READS_LEVEL: u32 = 12;
 
 impl Machine {
     /// The state of a newborn group, at index 0. Its meta rows are written at once.
@@ -259,143 +251,6 @@ impl Machine {
         self.due.next
     }
 
-    /// Applies the next entry: one reply per command and per step of a move, none for a tick. An empty payload only moves the
-    /// index on.
-    ///
-    /// # Errors
-    /// When it is not the next entry or cannot be read, or the state cannot. Then the machine must be
-    /// dropped and what it wrote in this call undone.
-    pub fn apply(
-        &mut self,
-        rows: &mut impl Rows,
-        index: Index,
-        payload: &[u8],
-    ) -> Result<Vec<Reply>, ApplyError> {
-        let applied = self.meta.applied;
-        if index != applied.next() {
-            return Err(ApplyError::OutOfOrder { index, applied });
-        }
-        let mut replies = Vec::new();
-        if !payload.is_empty() {
-            let mut reader = EntryReader::new(payload)?;
-            self.meta.time = self.meta.time.max(reader.time());
-            self.budget = Budget::of_level(reader.level());
-            self.runaways.begin();
-            self.queue = Queue::default();
-            self.watches.begin(self.meta.time, reader.level());
-            self.sweep_first(rows)?;
-            self.tidy(rows, PER_ENTRY)?;
-            self.sessions.expire(self.meta.time);
-            let mut records = Vec::new();
-            loop {
-                records.extend(reader.by_ref().take(FORESEEN_COMMANDS));
-                if records.is_empty() {
-                    break;
-                }
-                self.foresee(rows, records.iter().flatten().filter_map(Record::command));
-                for record in records.drain(..) {
-                    replies.extend(self.apply_record(rows, record?)?);
-                }
-            }
-            self.clear_desk(rows);
-            self.sweep_last(rows)?;
-        }
-        self.keep_up(rows)?;
-        self.meta.applied = index;
-        self.budget = Budget::default();
-        Ok(replies)
-    }
-
-    fn apply_record(
-        &mut self,
-        rows: &mut impl Rows,
-        record: Record,
-    ) -> Result<Option<Reply>, ApplyError> {
-        Ok(match record {
-            Record::Command(command, session) => {
-                let reply = self.apply_once(rows, &command, session)?;
-                if let Reply::Redirect(why) = reply {
-                    self.queue.note(&command, why, self.budget.level());
-                }
-                Some(reply)
-            }
-            Record::Tick => {
-                self.due.earned += DUE_PER_TICK;
-                self.tidy(rows, PER_TICK).map(|()| None)?
-            }
-            Record::Move(record) => {
-                self.clear_desk(rows);
-                Some(Reply::encoded(&self.apply_move(rows, *record)?))
-            }
-        })
-    }
-
-    /// Carries a command out, unless it is the retry of one that was.
-    fn apply_once(
-        &mut self,
-        rows: &mut impl Rows,
-        command: &Command,
-        session: Option<SessionRef>,
-    ) -> Result<Reply, ApplyError> {
-        let keeps_reads = self.budget.level() >= KEPT_READS_LEVEL;
-        let request = session.filter(|_| command.is_write() || keeps_reads);
-        let request = request.filter(|_| !active(Control::NoSessions));
-        let is_forgotten = active(Control::PopAgain) && matches!(command, Command::Words(_));
-        let request = request.filter(|_| !is_forgotten);
-        if let Some(request) = request {
-            match self.sessions.judge(request, self.meta.time, &self.meta.session_limits) {
-                Verdict::Apply => {}
-                Verdict::Again(reply) => {
-                    self.budget.replied(&reply);
-                    return Ok(if command.has_script() { reply.into_no_verdict() } else { reply });
-                }
-                Verdict::Refuse(error) => {
-                    // Elsewhere it may be taken.
-                    let bucket = command.bucket();
-                    let elsewhere = bucket.and_then(|bucket| self.buckets.served(bucket).err());
-                    return Ok(elsewhere.map_or_else(|| error.into(), Reply::Redirect));
-                }
-            }
-        }
-        if let Err(redirect) = self.queue.admit(command) {
-            return Ok(Reply::Redirect(redirect));
-        }
-        // What only a leader knows is none of a script's business.
-        let ahead = self.ahead;
-        self.ahead = if command.has_script() { 0 } else { ahead };
-        let answer = self.run_admitted(rows, command);
-        self.ahead = ahead;
-        let was_begun = answer.is_ok();
-        let reply = match answer {
-            Ok(reply) => reply,
-            Err(Fault::Refused(error)) => error.into(),
-            // Not recorded: the same request is going to be sent elsewhere, and may come back here with
-            // its bucket.
-            Err(Fault::Elsewhere(redirect)) => return Ok(Reply::Redirect(redirect)),
-            Err(Fault::Damaged(row)) => return Err(row.into()),
-        };
-        // Those of a transaction were counted one by one.
-        let is_counted = self.budget.level() >= 4 && matches!(command, Command::Together { .. });
-        if command.is_write() && !is_counted {
-            self.budget.replied(&reply);
-        }
-        // Errors are recorded too: a client that was told "not done" must not be proved wrong by a
-        // second copy of its request that is still on its way.
-        if let Some(request) = request {
-            let bucket = command.bucket();
-            if command.is_write() {
-                self.sessions.record(request, bucket, &reply);
-            } else {
-                self.sessions.record_read(request, bucket, &reply, &self.meta.session_limits);
-            }
-            if let Some(bucket) = bucket {
-                self.mark_session(rows, bucket, request.client);
-            }
-        }
-        // Behind the record, which has to be the same in every build.
-        Ok(if was_begun { reply.into_no_verdict() } else { reply })
-    }
-
     /// From now on answers name points in time as clocks do that replicated time is so far ahead
     /// of.
     pub fn set_ahead(&mut self, millis: i64) {
@@ -416,54 +271,6 @@ impl Machine {
     /// What was noted since this was asked last.
     pub fn take_notices(&mut self) -> Notices {
         self.notes.take()
-    }
-
-    /// Answers a command that is no write. `now` is the time by which the rest of a key's life is told;
-    /// whether a key is there is judged by replicated time alone.
-    #[must_use]
-    pub fn read(&self, rows: &impl Rows, command: &Command, now: UnixMillis) -> Reply {
-        self.runaways.begin();
-        reply_of(self.answer_in_time(rows, command, now))
-    }
-
-    /// Answers the commands of one unit, none of which is a write; see [`Machine::read`]. If the replies
-    /// together would be too large, some of them are errors.
-    #[must_use]
-    pub fn read_all<'a>(
-        &self,
-        rows: &impl Rows,
-        commands: impl IntoIterator<Item = &'a Command, IntoIter: ExactSizeIterator + Clone>,
-        now: UnixMillis,
-    ) -> Vec<Reply> {
-        self.runaways.begin();
-        self.lots.replace(Some(Lots::default()));
-        let replies = self.read_each(rows, commands, now);
-        self.lots.take();
-        replies
-    }
-
-    /// The same for reads that are part of an entry, or of a unit.
-    pub(super) fn read_each<'a>(
-        &self,
-        rows: &impl Rows,
-        commands: impl IntoIterator<Item = &'a Command, IntoIter: ExactSizeIterator + Clone>,
-        now: UnixMillis,
-    ) -> Vec<Reply> {
-        let mut budget = Budget::default();
-        let mut read = |command| {
-            let answer = budget
-                .admit(command)
-                .map_err(Fault::from)
-                .and_then(|()| self.answer_in_time(rows, command, now));
-            reply_of(budget.answered(answer))
-        };
-        let mut left = commands.into_iter();
-        let mut replies = Vec::with_capacity(left.len());
-        while left.len() > 0 {
-            self.foresee(rows, left.clone().take(FORESEEN_COMMANDS));
-            replies.extend(left.by_ref().take(FORESEEN_COMMANDS).map(&mut read));
-        }
-        replies
     }
 
     /// Writes down what is kept in memory, so that the rows are all there is to know.
@@ -539,16 +346,6 @@ impl Machine {
             sessions: self.sessions.len() as u64,
             programs: self.programs(),
         }
-    }
-}
-
-/// What the asker of a read is told.
-pub(super) fn reply_of(answer: Answer) -> Reply {
-    match answer {
-        Ok(reply) => reply,
-        Err(Fault::Refused(error)) => error.into(),
-        Err(Fault::Elsewhere(redirect)) => Reply::Redirect(redirect),
-        Err(Fault::Damaged(row)) => ReplyError::not_done(row).into(),
     }
 }
 

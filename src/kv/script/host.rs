@@ -43,6 +43,8 @@ const TIMES_MAX: u64 = 10;
 pub(super) struct Redis<'a> {
     keeper: &'a mut dyn Keeper,
     is_read_only: bool,
+    /// There is room for more data, or it has written: as in Redis, a full disk leaves no script half done.
+    may_grow: bool,
     /// Of its user, if they are limited.
     rights: Option<&'a Rights>,
     /// The function that is called, if it is one.
@@ -76,6 +78,7 @@ impl<'a> Redis<'a> {
         let (database, chance) = (eval.database, Chance::new(eval.random, 1));
         Self {
             keys: keeper.keys(),
+            may_grow: keeper.may_grow(),
             keeper,
             is_read_only: eval.is_read_only || prepared.is_read_only,
             rights,
@@ -115,7 +118,7 @@ impl<'a> Redis<'a> {
         reply
     }
 
-    fn admit(&self, words: &[Bytes]) -> Result<Found, ReplyError> {
+    fn admit(&mut self, words: &[Bytes]) -> Result<Found, ReplyError> {
         let Some(spec) =
             words.first().and_then(|name| lookup(name)).filter(|spec| self.knows(spec))
         else {
@@ -145,6 +148,12 @@ impl<'a> Redis<'a> {
             found.spec().is(flag::WRITE) || is_message && self.keeper.level() >= QUIET_LEVEL;
         if self.is_read_only && writes {
             return Err(ReplyError::err("Write commands are not allowed from read-only scripts."));
+        }
+        if found.spec().is(flag::WRITE) {
+            if !self.may_grow && found.spec().is(flag::DENYOOM) {
+                return Err(ReplyError::no_room());
+            }
+            self.may_grow = true;
         }
         Ok(found)
     }

@@ -65,6 +65,8 @@ pub(in crate::kv) trait Keeper {
 
     /// The feature level by which this is carried out.
     fn level(&self) -> u32;
+    /// Whether there is room for more data.
+    fn may_grow(&self) -> bool;
 }
 
 /// Runs a script to its end.

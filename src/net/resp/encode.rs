@@ -162,7 +162,18 @@ pub fn encode_error(error: &ReplyError, out: &mut BytesMut) {
 
 /// Appends a message that no request asked for. RESP2 has none: there it is an array.
 pub fn encode_push(items: &[Reply], version: RespVersion, out: &mut BytesMut) {
-    list(if version == RespVersion::Resp3 { b'>' } else { b'*' }, items, version, out);
+    list(push_mark(version), items, version, out);
+}
+
+/// The same up to the bytes of its last item, a string of this length. They and a line end are to follow.
+pub fn begin_push(first: &[Reply], length: usize, version: RespVersion, out: &mut BytesMut) {
+    count(push_mark(version), first.len() + 1, out);
+    first.iter().for_each(|item| encode(item, version, out));
+    count(b'$', length, out);
+}
+
+fn push_mark(version: RespVersion) -> u8 {
+    if version == RespVersion::Resp3 { b'>' } else { b'*' }
 }
 
 /// Appends a request, for clients of our own: the name and its arguments.

@@ -9,7 +9,9 @@ mod request;
 #[cfg(test)]
 mod request_tests;
 
-pub use encode::{RespVersion, Unfinished, encode, encode_error, encode_push, encode_request};
+pub use encode::{
+    RespVersion, Unfinished, begin_push, encode, encode_error, encode_push, encode_request,
+};
 pub use error::ProtocolError;
 pub use reply::{DEPTH_MAX, Incoming, ReplyDecodeError, ReplyDecoder};
 pub use request::{

@@ -6,6 +6,7 @@ use crate::actors::group::deadlines;
 use crate::actors::group::event::{ApplyItem, ConfirmedRead, Effects, Now, ReplyTo, Route};
 use crate::actors::group::payload::{Payload, speaks};
 use crate::ids::Index;
+use crate::kv::NO_ROOM_LEVEL;
 use crate::limits;
 use crate::net::message::{Answer, Hold, Outcome, Refusal, Unit, Work};
 use crate::raft::{ProposeError, Role};
@@ -33,6 +34,7 @@ impl Driver {
         let waiting =
             self.line.units() + self.queued.len() + self.proposals.units() + self.reads.units();
         let room = limits::GROUP_REQUESTS_MAX.saturating_sub(waiting);
+        let tells_scripts = self.level >= NO_ROOM_LEVEL && !self.disk_scant;
         for (position, mut unit) in units.into_iter().enumerate() {
             // Its view was confirmed with the first piece: no lead and no quorum are needed.
             if unit.work.goes_on() && speaks(self.kind, &unit.work) {
@@ -66,7 +68,7 @@ impl Driver {
                     self.hold(hold, now);
                 }
                 self.reads.gather(ConfirmedRead { to: from, unit: unit.id, work: unit.work });
-            } else if self.disk_low && self.kind.grows(&unit.work) {
+            } else if self.disk_low && self.kind.grows(&unit.work, tells_scripts) {
                 refuse(from, &unit, Refusal::DiskLow, out);
             } else {
                 self.line.come(from, unit, &mut self.queued);
@@ -84,35 +86,6 @@ impl Driver {
         answers.extend(self.queued.drain(..).map(|(to, unit)| (to, not_done(&unit))));
         self.reads.abandon(Refusal::NoReplica, answers);
         self.proposals.abandon(answers);
-    }
-
-    /// A key whose time has come is expired by an entry, so that it never comes back. What is left of removed
-    /// collections goes likewise.
-    pub(super) fn expire_due(&mut self, now: Now) {
-        let due = self.next_due;
-        let tidies = self.tidying.is_due(now.mono, self.disk_low);
-        let wants_entry = |time| tidies || due.is_some_and(|due| time >= due);
-        if self.due_entry.is_some()
-            || self.lead.role != Role::Leader
-            || self.passing.holds()
-            || !self.time(now).is_some_and(wants_entry)
-        {
-            return;
-        }
-        let stamped = self.clock.stamp(now.median, now.mono);
-        let Some(time) = stamped.filter(|time| wants_entry(*time)) else { return };
-        if let Ok((index, _)) = self.raft.propose(self.kind.tick(time, self.level)) {
-            self.due_entry = Some((index, now.mono));
-            self.tidying.proposed(now.mono);
-        }
-    }
-
-    /// Whether that entry is to be applied at once, since the next one is to follow it. Else they come at the pace of
-    /// the clock's ticks: keys may expire every millisecond.
-    #[must_use]
-    pub fn is_behind(&self) -> bool {
-        self.due_entry
-            .is_some_and(|(_, at)| self.is_sweep_cut || self.tidying.is_pressing(at, self.disk_low))
     }
 
     /// Writes wait from now on, or go on. That this replica still leads, and so nobody else has written meanwhile, is
@@ -168,6 +141,9 @@ impl Driver {
                 return;
             }
             let mut payload = Payload::new(self.kind, time, self.level);
+            if self.disk_low && self.level >= NO_ROOM_LEVEL {
+                payload = payload.without_room();
+            }
             let mut routes = Vec::new();
             while let Some((_, unit)) = self.queued.front() {
                 if !payload.is_empty() && !payload.fits(&unit.work) {
@@ -224,12 +200,7 @@ impl Driver {
         }
         self.look_ahead(now, out);
         // Keys that are due count as expired: the read waits for the entry that says so.
-        let overdue =
-            self.next_due.is_some_and(|due| self.time(now).is_some_and(|time| time >= due));
-        let least = match self.due_entry {
-            Some((index, _)) if overdue => index,
-            _ => Index(0),
-        };
+        let least = self.least_for_reads(now);
         if self.read_by_lease(now, least, out) {
             return;
         }

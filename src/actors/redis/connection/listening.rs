@@ -1,7 +1,7 @@
 //! A connection that listens to channels: what it listens to, and what it is brought between its commands.
 
 use super::Connection;
-use crate::actors::hub::Heard;
+use crate::actors::ear::Heard;
 use crate::actors::redis::output::Output;
 use crate::actors::redis::registry::Entry;
 use crate::actors::router::Mode;
@@ -247,9 +247,9 @@ impl Connection {
                 .is_none_or(|rights| rights.may_hear(&news.channel, &news.payload))
         };
         Some(match heard {
-            Heard::News { topic, name, news } if may_hear(&news) => {
-                let [channel, payload] =
-                    [news.channel.clone(), news.payload.clone()].map(Reply::Bulk);
+            Heard::News { topic, name, kept } if may_hear(&kept.news) => {
+                let News { channel, payload, .. } = kept.news.clone();
+                let [channel, payload] = [channel, payload].map(Reply::Bulk);
                 match topic {
                     Topic::Channel => vec![Reply::text("message"), channel, payload],
                     Topic::Sharded => vec![Reply::text("smessage"), channel, payload],

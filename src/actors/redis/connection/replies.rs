@@ -4,7 +4,8 @@ use super::{Batch, Connection, Pending};
 use crate::actors::redis::denials::Context;
 use crate::actors::redis::output::Output;
 use crate::actors::redis::slowlog::{self, Slow};
-use crate::actors::redis::turn::{Turn, value_bytes};
+use crate::actors::redis::turn::Turn;
+use crate::actors::redis::values::value_bytes;
 use crate::actors::tallies;
 use crate::kv::acl::Denial;
 use crate::kv::parse::{Parsed, Resolved, parse, resolve};
@@ -28,7 +29,10 @@ impl Connection {
             return Ok(());
         }
         let asked = batch.turn.asks_for_values();
-        let mut replies = self.finish(&mut batch.turn).await;
+        let recent = &self.caller.port.registry.sizes.recent;
+        let asking = batch.pending.iter().filter(|pending| !pending.is_queued);
+        let known = asking.map(|pending| recent.bytes(pending.words())).sum();
+        let mut replies = self.finish(&mut batch.turn, known).await;
         for round in batch.rounds.drain(..) {
             replies.push(Reply::Integer(round.count().await));
         }
@@ -85,7 +89,11 @@ impl Connection {
                 continue;
             }
             self.count_errors(&pending, &reply);
-            largest = largest.max(value_bytes(&reply, pending.is(Name::MGet)));
+            let bytes = value_bytes(&reply, pending.is(Name::MGet));
+            largest = largest.max(bytes);
+            if !pending.is_queued {
+                self.caller.port.registry.sizes.recent.seen(pending.words(), bytes);
+            }
             if pending.is_shown {
                 output.reply(reply, pending.version).await?;
             }
@@ -115,7 +123,7 @@ impl Connection {
             Ok(Parsed::Split(split)) => self.split(&mut alone, split, output).await?,
             _ => return Ok(None),
         }
-        Ok(self.finish(&mut alone.turn).await.pop())
+        Ok(self.finish(&mut alone.turn, 0).await.pop())
     }
 
     /// By which words the reply to a command can be told at any size.

@@ -158,7 +158,7 @@ impl Connection {
         let mut alone = Batch::new(start, &self.value_size, 1);
         self.data(&mut alone, Command::Words(words.clone()), output).await?;
         let recall = alone.turn.attempt(name);
-        let mut replies = std::pin::pin!(self.finish(&mut alone.turn));
+        let mut replies = std::pin::pin!(self.finish(&mut alone.turn, 0));
         let replies = tokio::select! {
             biased;
             replies = &mut replies => replies,

@@ -108,7 +108,8 @@ pub(super) fn memory(caller: &Caller, out: &mut Lines) {
         0,
     );
     out.add("memory_limit", memory.limit);
-    out.add("clients_waiting_for_memory", registry.room.waiting() + registry.answers.waiting());
+    let rooms = [&registry.room, &registry.queued, &registry.answers];
+    out.add("clients_waiting_for_memory", rooms.iter().map(|room| room.waiting()).sum::<usize>());
 }
 
 fn programs(memory: &Memory, out: &mut Lines) {

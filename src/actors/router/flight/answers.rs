@@ -1,7 +1,8 @@
 //! What follows from an answer: its unit is settled, or sent again.
 
 use super::{Inner, Mode, Place, RETRY_MILLIS, Target, not_done};
-use crate::kv::{Reply, ReplyError};
+use crate::actors::router::gather::{Gather, Sink};
+use crate::kv::{Command, Reply, ReplyError};
 use crate::net::message::{Answer, Outcome, Refusal, UnitId, Work};
 use crate::time::MonoMillis;
 
@@ -17,6 +18,9 @@ impl Inner {
                 flight.open = flight.open.saturating_sub(1);
                 if let Some(named) = refusal.elsewhere() {
                     self.asked_in_vain(answer.unit, named);
+                }
+                if refusal == Refusal::DiskLow && self.thin_out(answer.unit).is_some() {
+                    return self.send(answer.unit, now);
                 }
                 self.refused(answer.unit, refusal, now);
             }
@@ -53,6 +57,30 @@ impl Inner {
             self.pause(id, Refusal::Busy, now);
         }
         whole
+    }
+
+    /// Answers the commands of a pipeline for which a full disk was the reason; the others are to be sent again.
+    /// Native clients repeat what was refused, in its order, so theirs stay together.
+    fn thin_out(&mut self, id: UnitId) -> Option<()> {
+        let flight = self.flights.get(&id).filter(|flight| flight.open == 0)?;
+        let Work::Keys(asks) = &flight.work else { return None };
+        let reasons = [Command::grows_without_scripts, Command::grows];
+        let grows = reasons.into_iter().find(|grows| asks.iter().any(|ask| grows(&ask.command)))?;
+        let places = Vec::from_iter((0..asks.len()).filter(|place| !grows(&asks[*place].command)));
+        if places.is_empty() || !self.sessions.has_numbered(flight.numbered, asks) {
+            return None;
+        }
+        let replies = vec![Reply::from(ReplyError::no_room()); asks.len()];
+        let (refused, left) = asks.iter().cloned().partition(|ask| grows(&ask.command));
+        let mut flight = self.flights.remove(&id)?;
+        if let Some(group) = flight.numbered {
+            self.sessions.settle(group, &Work::Keys(refused));
+        }
+        flight.work = Work::Keys(left);
+        flight.is_read = flight.work.is_read();
+        flight.sink = Sink::Part(Gather::new(replies, places.len(), flight.sink), places);
+        self.flights.insert(id, flight);
+        Some(())
     }
 
     /// A refusal is definite for the attempt it answers; an earlier attempt may still be on its way.

@@ -7,6 +7,7 @@ use crate::actors::group::event::Lead;
 use crate::kv::{Command, Reply, ReplyError};
 use crate::net::message::{Ask, Wanted};
 use crate::shard::{Table, local_plan};
+use crate::time::UnixMillis;
 use bytes::Bytes;
 
 fn router() -> Router {
@@ -257,5 +258,22 @@ fn time_in_which_the_node_stood_still_does_not_count_while_a_write_is_remembered
             inner.put_off(stood);
             assert_eq!(inner.flights[&unit].deadline.since(first), later);
         }
+    });
+}
+
+#[test]
+fn on_a_full_disk_a_pipeline_goes_on_without_what_grows() {
+    actix_rt::System::new().block_on(async {
+        let router = router();
+        let key = Bytes::from_static(b"k");
+        let del = Ask { command: Command::Del { keys: vec![key.clone()] }, session: None };
+        let work = Work::Keys(vec![append(&key), del.clone(), append(&key)]);
+        let ticket = router.submit([(Target::Group(GroupId(3)), work)], Mode::Cluster);
+        let unit = UnitId(router.0.borrow().last_unit);
+        router.answered(vec![Answer { unit, outcome: Outcome::NotDone(Refusal::DiskLow) }]);
+        assert_eq!(router.0.borrow().flights[&unit].work, Work::Keys(vec![del]));
+        router.answered(vec![Answer { unit, outcome: Outcome::Done(vec![Reply::Integer(1)]) }]);
+        let full = || Reply::from(ReplyError::no_room());
+        assert_eq!(ticket.await[0].outcome, Outcome::Done(vec![full(), Reply::Integer(1), full()]));
     });
 }

@@ -2,7 +2,9 @@
 //! real Redis says (`tests/e2e/redis_scripts.txt`).
 
 use super::{Replica, b, bulk, del, error, get, set, words};
-use crate::kv::{Command, Digest, Eval, Reply, ReplyError, ScriptCommand, SessionRef};
+use crate::kv::{
+    Command, Digest, EntryBuilder, Eval, Reply, ReplyError, ScriptCommand, SessionRef,
+};
 use crate::time::UnixMillis;
 
 fn eval(text: &str, keys: &[&str], arguments: &[&str]) -> Command {
@@ -115,4 +117,19 @@ fn all_replicas_draw_the_same_numbers() {
                 redis.call('sadd', 's', 'a', 'b', 'c', 'd', 'e') t[6] = redis.call('spop', 's') return t";
     let (mut one, mut other) = (Replica::new(), Replica::new());
     assert_eq!(one.run(eval(text, &["s"], &[])), other.run(eval(text, &["s"], &[])));
+}
+
+#[test]
+fn without_room_a_script_may_not_begin_with_what_grows() {
+    let mut replica = Replica::new();
+    replica.run(set("old", "1"));
+    let grows = eval("redis.call('get', 'old') return redis.call('set', 'new', 1)", &[], &[]);
+    let swaps = eval("redis.call('del', 'old') return redis.call('incr', 'new')", &[], &[]);
+    let mut entry = EntryBuilder::new(UnixMillis(replica.time)).without_room();
+    entry.push(&grows, None);
+    entry.push(&swaps, None);
+    let replies = replica.apply(&entry.finish());
+    assert!(matches!(&replies[0], Reply::Error(error) if error.code == "OOM"), "{replies:?}");
+    assert_eq!(replies[1], Reply::Integer(1));
+    assert!(!matches!(replica.run(grows), Reply::Error(_)), "the next entry has room");
 }

@@ -1,0 +1,99 @@
+//! Tests of what joins a turn.
+
+use super::*;
+use crate::actors::shared::Shared;
+use crate::ids::{Epoch, GroupId};
+use crate::kv::parse::{Parsed, parse, resolve};
+use crate::shard::{Table, local_plan};
+use bytes::Bytes;
+use std::sync::Arc;
+
+const MIB: usize = 1024 * 1024;
+
+/// Without a table each bucket is a target of its own.
+fn router() -> Router {
+    Router::new(Arc::new(Shared::new(NodeId(1))), 0, 7)
+}
+
+fn turn() -> Turn {
+    Turn::new(&ValueSize::unknown(8 * MIB), 1)
+}
+
+fn append(value: usize) -> Command {
+    Command::Append { key: Bytes::from_static(b"k"), value: Bytes::from(vec![0; value]) }
+}
+
+fn mset(pairs: &[(&'static str, usize)]) -> Split {
+    let mut words = vec![Bytes::from_static(b"MSET")];
+    for (key, value) in pairs {
+        words.push(Bytes::from_static(key.as_bytes()));
+        words.push(Bytes::from(vec![0; *value]));
+    }
+    match parse(resolve(&words).unwrap(), &words) {
+        Ok(Parsed::Split(split)) => split,
+        other => panic!("{other:?}"),
+    }
+}
+
+#[test]
+fn a_unit_that_grows_too_large_waits_for_the_next_turn() {
+    let (router, mut turn) = (router(), turn());
+    turn.data(&router, Bucket(1), append(20 * MIB)).unwrap();
+    turn.data(&router, Bucket(1), append(MIB)).unwrap();
+    assert!(turn.data(&router, Bucket(1), append(20 * MIB)).is_err());
+    turn.data(&router, Bucket(2), append(60 * MIB)).unwrap();
+    assert!(turn.units.iter().all(|unit| unit.bytes < limits::UNIT_BYTES_MAX));
+    let mut empty = self::turn();
+    empty.data(&router, Bucket(1), append(64 * MIB)).unwrap();
+}
+
+#[test]
+fn a_turn_ends_when_a_bucket_is_heard_to_have_moved() {
+    let (router, mut turn) = (router(), turn());
+    turn.data(&router, Bucket(1), append(1)).unwrap();
+    let table = Table::found(&local_plan(1, 2)).unwrap();
+    router.shared().finding.hints.learn(Bucket(1), GroupId(2), Epoch(9), &table);
+    assert!(turn.data(&router, Bucket(1), append(1)).is_err());
+    assert!(turn.split(&router, mset(&[("a", 1), ("b", 1)])).is_err());
+}
+
+#[test]
+fn a_large_split_takes_a_turn_of_its_own() {
+    let (router, mut turn) = (router(), turn());
+    turn.data(&router, Bucket(1), append(1)).unwrap();
+    turn.split(&router, mset(&[("a", 1), ("b", 1)])).unwrap();
+    let large = turn.split(&router, mset(&[("a", 20 * MIB), ("b", 20 * MIB)])).unwrap_err();
+    assert_eq!(large.parts.len(), 2);
+    self::turn().split(&router, large).unwrap();
+}
+
+#[test]
+fn parts_that_do_not_fit_one_unit_go_in_two_and_nothing_follows_them() {
+    let (router, mut turn) = (router(), turn());
+    let mut split = mset(&[("a", 20 * MIB), ("b", 20 * MIB)]);
+    // As if both buckets were one group's.
+    split.parts[1].bucket = split.parts[0].bucket;
+    turn.split(&router, split).unwrap();
+    assert_eq!(turn.units.len(), 2);
+    assert!(turn.data(&router, Bucket(1), append(1)).is_err());
+}
+
+#[test]
+fn the_values_of_one_turn_are_bounded_by_what_was_seen() {
+    let router = router();
+    let taken = |size: &ValueSize| {
+        let mut turn = Turn::new(size, 1);
+        let get = || Command::Get { key: Bytes::from_static(b"k") };
+        (0..2_000).take_while(|_| turn.data(&router, Bucket(1), get()).is_ok()).count()
+    };
+    let mut size = ValueSize::unknown(8 * MIB);
+    assert_eq!(taken(&size), 4);
+    size.seen(100);
+    assert_eq!(taken(&size), 4);
+    for _ in 0..50 {
+        size.seen(100);
+    }
+    assert!(taken(&size) > 1_024);
+    size.seen(64 * MIB);
+    assert_eq!(taken(&size), 1);
+}

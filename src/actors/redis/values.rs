@@ -1,0 +1,81 @@
+//! How many values a connection's commands may bring, and how large they are likely to be.
+
+use crate::kv::{Command, Reply};
+
+/// About how many bytes of values one turn should bring. Well below what a group is ready to answer to
+/// one unit, beyond which it answers with errors.
+const VALUES_BYTES_TARGET: usize = 32 * 1024 * 1024;
+
+/// How large a connection's values are, about: judged by those it got lately, and forgotten slowly.
+pub(super) struct ValueSize(usize);
+
+impl ValueSize {
+    /// Of a connection that has asked for none yet: as large as may be.
+    pub(super) fn unknown(value_bytes_max: usize) -> Self {
+        Self(value_bytes_max)
+    }
+
+    /// The largest value of a turn.
+    pub(super) fn seen(&mut self, largest: usize) {
+        self.0 = largest.max(self.0 - self.0.div_ceil(8));
+    }
+
+    /// Bytes of so many of them, if none is larger than this.
+    pub(super) fn of(&self, values: usize, largest: usize) -> usize {
+        self.0.min(largest).saturating_mul(values)
+    }
+
+    pub(super) fn per_turn(&self) -> usize {
+        (VALUES_BYTES_TARGET / self.0.max(1)).max(1)
+    }
+}
+
+/// How many values a command may bring.
+pub(super) fn values_of(command: &Command) -> usize {
+    match command {
+        Command::Get { .. }
+        | Command::GetDel { .. }
+        | Command::GetEx { .. }
+        | Command::GetRange { .. }
+        | Command::Set { get: true, .. } => 1,
+        Command::MGet { keys } => keys.len(),
+        Command::Words(_) if !command.grows() => 1,
+        Command::Within { .. }
+        | Command::Eval(_)
+        | Command::Call { .. }
+        | Command::Limited { .. }
+        | Command::Traced(_)
+        | Command::Whole { .. } => 1,
+        Command::Together { commands, .. } => commands.iter().map(values_of).sum(),
+        _ => 0,
+    }
+}
+
+/// How many of them are strings.
+pub(super) fn strings_of(command: &Command) -> usize {
+    match command {
+        Command::Words(_)
+        | Command::Within { .. }
+        | Command::Eval(_)
+        | Command::Call { .. }
+        | Command::Limited { .. }
+        | Command::Traced(_)
+        | Command::Whole { .. }
+        | Command::Together { .. } => 0,
+        command => values_of(command),
+    }
+}
+
+/// Bytes of the values in a reply; of the largest alone, if each was counted.
+pub(super) fn value_bytes(reply: &Reply, each: bool) -> usize {
+    let one = |reply: &Reply| value_bytes(reply, each);
+    match reply {
+        Reply::Bulk(value) => value.len(),
+        Reply::Array(items) if each => items.iter().map(one).max().unwrap_or(0),
+        Reply::Array(items) | Reply::Set(items) => items.iter().map(one).sum(),
+        Reply::Map(pairs) | Reply::Pairs(pairs) | Reply::Lists(pairs) => {
+            pairs.iter().map(|(key, value)| one(key) + one(value)).sum()
+        }
+        _ => 0,
+    }
+}

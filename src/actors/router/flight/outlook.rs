@@ -1,0 +1,150 @@
+//! What a router knows of the cluster: the table, who owns a bucket, who leads a group. It goes by copies of what
+//! all threads share, which are renewed when that has changed.
+
+use super::{Inner, Router, Target};
+use crate::ids::{Bucket, GroupId, NodeId};
+use crate::limits;
+use crate::shard::Routing;
+use crate::time::{MonoMillis, UnixMillis};
+use std::cell::RefMut;
+use std::sync::Arc;
+
+impl Router {
+    /// Itself, with what is known by now.
+    pub(super) fn fresh(&self) -> RefMut<'_, Inner> {
+        let mut inner = self.0.borrow_mut();
+        inner.refresh();
+        inner
+    }
+
+    /// The newest table, expanded.
+    #[must_use]
+    pub fn routing(&self) -> Option<Arc<Routing>> {
+        self.fresh().routing.clone()
+    }
+
+    /// The group that owns a bucket.
+    #[must_use]
+    pub fn group_of(&self, bucket: Bucket) -> Option<GroupId> {
+        self.fresh().owner(bucket)
+    }
+
+    /// As long as it stays the same, [`Router::group_of`] has said the same of every bucket.
+    #[must_use]
+    pub fn outlook(&self) -> (u64, usize) {
+        let inner = self.fresh();
+        (inner.revision, inner.shared.finding.hints.changes())
+    }
+
+    /// Whether this node leads the group that owns a bucket, as far as it knows.
+    #[must_use]
+    pub fn leads(&self, bucket: Bucket) -> bool {
+        let inner = self.fresh();
+        inner.answerer(Target::Bucket(bucket)) == Some(inner.shared.node)
+    }
+
+    /// Whether a read of this bucket may be answered by an observer here.
+    #[must_use]
+    pub fn observes(&self, bucket: Bucket) -> bool {
+        let inner = self.fresh();
+        inner.owner(bucket).is_some_and(|group| inner.observes(group))
+    }
+
+    /// The feature level in force.
+    #[must_use]
+    pub fn level(&self) -> u32 {
+        self.fresh().level()
+    }
+
+    /// Whether one group has all these buckets, as far as this node knows.
+    #[must_use]
+    pub fn are_together(&self, buckets: &[Bucket]) -> bool {
+        !self.fresh().are_apart(buckets)
+    }
+
+    /// The largest value that may be stored, bytes.
+    #[must_use]
+    pub fn value_bytes_max(&self) -> usize {
+        self.fresh().routing.as_ref().map_or(limits::VALUE_BYTES_MAX_DEFAULT, |routing| {
+            usize::try_from(routing.table().limits.value_bytes_max).unwrap_or(usize::MAX)
+        })
+    }
+
+    /// What most nodes take for the time.
+    #[must_use]
+    pub fn clock(&self) -> UnixMillis {
+        let inner = self.fresh();
+        inner.clock(inner.shared.mono())
+    }
+
+    /// The node that leads a group, as far as this node knows.
+    #[must_use]
+    pub fn leader(&self, group: GroupId) -> Option<NodeId> {
+        self.fresh().leader(group)
+    }
+
+    /// Whether a replica of a data group here has this leader.
+    pub fn follows(&self, leader: NodeId) -> bool {
+        let inner = self.fresh();
+        let mut boards = inner.boards.iter();
+        boards.any(|(group, board)| *group != GroupId::CONFIG && board.leader() == Some(leader))
+    }
+}
+
+impl Inner {
+    pub(super) fn level(&self) -> u32 {
+        self.routing.as_ref().map_or(1, |routing| routing.table().feature_level)
+    }
+
+    pub(super) fn refresh(&mut self) {
+        let revision = self.shared.revision();
+        if revision != self.revision {
+            self.revision = revision;
+            self.routing = self.shared.routing();
+            self.boards = self.shared.boards();
+            let table = self.routing.as_ref().map(|routing| routing.table());
+            self.nodes = table.map_or_else(Vec::new, |table| table.nodes.keys().copied().collect());
+            if let Some(table) = table {
+                self.shared.finding.hints.forget(table);
+            }
+        }
+    }
+
+    /// What most nodes take for the time: this node's own clock may be the one that is wrong.
+    pub(super) fn clock(&self, now: MonoMillis) -> UnixMillis {
+        let wall = self.shared.wall();
+        self.shared.peers.clocks.median(self.shared.node, &self.nodes, wall, now).unwrap_or(wall)
+    }
+
+    pub(super) fn group(&self, target: Target) -> Option<GroupId> {
+        match target {
+            Target::Group(group) | Target::Replica(group, _) => Some(group),
+            Target::Bucket(bucket) => self.owner(bucket),
+        }
+    }
+
+    pub(super) fn owner(&self, bucket: Bucket) -> Option<GroupId> {
+        self.shared
+            .finding
+            .hints
+            .group_of(bucket)
+            .or_else(|| self.routing.as_ref()?.group_of(bucket))
+    }
+
+    pub(super) fn leader(&self, group: GroupId) -> Option<NodeId> {
+        self.shared.leader(group, self.boards.get(&group), self.routing.as_deref())
+    }
+
+    /// The node that is to answer a unit, as far as this one knows.
+    pub(super) fn answerer(&self, target: Target) -> Option<NodeId> {
+        match target {
+            Target::Replica(_, node) => Some(node),
+            _ => self.leader(self.group(target)?),
+        }
+    }
+
+    /// Whether a read of this group may be answered by an observer here.
+    pub(super) fn observes(&self, group: GroupId) -> bool {
+        self.boards.get(&group).is_some_and(|board| board.observes())
+    }
+}

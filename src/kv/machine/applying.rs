@@ -1,0 +1,162 @@
+//! How an entry is applied: its records in their order, each request once.
+
+use super::budget::Budget;
+use super::fault::{ApplyError, Fault};
+use super::foresight::FORESEEN_COMMANDS;
+use super::queue::Queue;
+use super::state::Machine;
+use super::sweep::DUE_PER_TICK;
+use super::trees::{PER_ENTRY, PER_TICK};
+use crate::controls::{Control, active};
+use crate::ids::Index;
+use crate::kv::command::Command;
+use crate::kv::entry::{EntryReader, Record};
+use crate::kv::reply::Reply;
+use crate::kv::session::{SessionRef, Verdict};
+use crate::rows::Rows;
+
+/// From this feature level on the reply to a read under a session is kept, too.
+const KEPT_READS_LEVEL: u32 = 12;
+
+impl Machine {
+    /// Applies the next entry: one reply per command and per step of a move, none for a tick. An empty payload only moves the
+    /// index on.
+    ///
+    /// # Errors
+    /// When it is not the next entry or cannot be read, or the state cannot. Then the machine must be
+    /// dropped and what it wrote in this call undone.
+    pub fn apply(
+        &mut self,
+        rows: &mut impl Rows,
+        index: Index,
+        payload: &[u8],
+    ) -> Result<Vec<Reply>, ApplyError> {
+        let applied = self.meta.applied;
+        if index != applied.next() {
+            return Err(ApplyError::OutOfOrder { index, applied });
+        }
+        let mut replies = Vec::new();
+        if !payload.is_empty() {
+            let mut reader = EntryReader::new(payload)?;
+            self.meta.time = self.meta.time.max(reader.time());
+            self.budget = Budget::of_level(reader.level());
+            self.runaways.begin();
+            self.queue = Queue::default();
+            self.watches.begin(self.meta.time, reader.level());
+            self.sweep_first(rows)?;
+            self.tidy(rows, PER_ENTRY)?;
+            self.sessions.expire(self.meta.time);
+            let mut records = Vec::new();
+            loop {
+                records.extend(reader.by_ref().take(FORESEEN_COMMANDS));
+                if records.is_empty() {
+                    break;
+                }
+                self.foresee(rows, records.iter().flatten().filter_map(Record::command));
+                for record in records.drain(..) {
+                    replies.extend(self.apply_record(rows, record?)?);
+                }
+            }
+            self.clear_desk(rows);
+            self.sweep_last(rows)?;
+        }
+        self.keep_up(rows)?;
+        self.meta.applied = index;
+        self.budget = Budget::default();
+        Ok(replies)
+    }
+
+    fn apply_record(
+        &mut self,
+        rows: &mut impl Rows,
+        record: Record,
+    ) -> Result<Option<Reply>, ApplyError> {
+        Ok(match record {
+            Record::Command(command, session) => {
+                let reply = self.apply_once(rows, &command, session)?;
+                if let Reply::Redirect(why) = reply {
+                    self.queue.note(&command, why, self.budget.level());
+                }
+                Some(reply)
+            }
+            Record::NoRoom => {
+                self.budget.has_no_room = true;
+                None
+            }
+            Record::Tick => {
+                self.due.earned += DUE_PER_TICK;
+                self.tidy(rows, PER_TICK).map(|()| None)?
+            }
+            Record::Move(record) => {
+                self.clear_desk(rows);
+                Some(Reply::encoded(&self.apply_move(rows, *record)?))
+            }
+        })
+    }
+
+    /// Carries a command out, unless it is the retry of one that was.
+    fn apply_once(
+        &mut self,
+        rows: &mut impl Rows,
+        command: &Command,
+        session: Option<SessionRef>,
+    ) -> Result<Reply, ApplyError> {
+        let keeps_reads = self.budget.level() >= KEPT_READS_LEVEL;
+        let request = session.filter(|_| command.is_write() || keeps_reads);
+        let request = request.filter(|_| !active(Control::NoSessions));
+        let is_forgotten = active(Control::PopAgain) && matches!(command, Command::Words(_));
+        let request = request.filter(|_| !is_forgotten);
+        if let Some(request) = request {
+            match self.sessions.judge(request, self.meta.time, &self.meta.session_limits) {
+                Verdict::Apply => {}
+                Verdict::Again(reply) => {
+                    self.budget.replied(&reply);
+                    return Ok(if command.has_script() { reply.into_no_verdict() } else { reply });
+                }
+                Verdict::Refuse(error) => {
+                    // Elsewhere it may be taken.
+                    let bucket = command.bucket();
+                    let elsewhere = bucket.and_then(|bucket| self.buckets.served(bucket).err());
+                    return Ok(elsewhere.map_or_else(|| error.into(), Reply::Redirect));
+                }
+            }
+        }
+        if let Err(redirect) = self.queue.admit(command) {
+            return Ok(Reply::Redirect(redirect));
+        }
+        // What only a leader knows is none of a script's business.
+        let ahead = self.ahead;
+        self.ahead = if command.has_script() { 0 } else { ahead };
+        let answer = self.run_admitted(rows, command);
+        self.ahead = ahead;
+        let was_begun = answer.is_ok();
+        let reply = match answer {
+            Ok(reply) => reply,
+            Err(Fault::Refused(error)) => error.into(),
+            // Not recorded: the same request is going to be sent elsewhere, and may come back here with
+            // its bucket.
+            Err(Fault::Elsewhere(redirect)) => return Ok(Reply::Redirect(redirect)),
+            Err(Fault::Damaged(row)) => return Err(row.into()),
+        };
+        // Those of a transaction were counted one by one.
+        let is_counted = self.budget.level() >= 4 && matches!(command, Command::Together { .. });
+        if command.is_write() && !is_counted {
+            self.budget.replied(&reply);
+        }
+        // Errors are recorded too: a client that was told "not done" must not be proved wrong by a
+        // second copy of its request that is still on its way.
+        if let Some(request) = request {
+            let bucket = command.bucket();
+            if command.is_write() {
+                self.sessions.record(request, bucket, &reply);
+            } else {
+                self.sessions.record_read(request, bucket, &reply, &self.meta.session_limits);
+            }
+            if let Some(bucket) = bucket {
+                self.mark_session(rows, bucket, request.client);
+            }
+        }
+        // Behind the record, which has to be the same in every build.
+        Ok(if was_begun { reply.into_no_verdict() } else { reply })
+    }
+}

@@ -1,0 +1,71 @@
+//! How commands are answered that change nothing, and need no entry.
+
+use super::budget::Budget;
+use super::fault::{Answer, Fault};
+use super::foresight::FORESEEN_COMMANDS;
+use super::lots::Lots;
+use super::state::Machine;
+use crate::kv::command::Command;
+use crate::kv::reply::{Reply, ReplyError};
+use crate::rows::Rows;
+use crate::time::UnixMillis;
+
+impl Machine {
+    /// Answers a command that is no write. `now` is the time by which the rest of a key's life is told;
+    /// whether a key is there is judged by replicated time alone.
+    #[must_use]
+    pub fn read(&self, rows: &impl Rows, command: &Command, now: UnixMillis) -> Reply {
+        self.runaways.begin();
+        reply_of(self.answer_in_time(rows, command, now))
+    }
+
+    /// Answers the commands of one unit, none of which is a write; see [`Machine::read`]. If the replies
+    /// together would be too large, some of them are errors.
+    #[must_use]
+    pub fn read_all<'a>(
+        &self,
+        rows: &impl Rows,
+        commands: impl IntoIterator<Item = &'a Command, IntoIter: ExactSizeIterator + Clone>,
+        now: UnixMillis,
+    ) -> Vec<Reply> {
+        self.runaways.begin();
+        self.lots.replace(Some(Lots::default()));
+        let replies = self.read_each(rows, commands, now);
+        self.lots.take();
+        replies
+    }
+
+    /// The same for reads that are part of an entry, or of a unit.
+    pub(super) fn read_each<'a>(
+        &self,
+        rows: &impl Rows,
+        commands: impl IntoIterator<Item = &'a Command, IntoIter: ExactSizeIterator + Clone>,
+        now: UnixMillis,
+    ) -> Vec<Reply> {
+        let mut budget = Budget::default();
+        let mut read = |command| {
+            let answer = budget
+                .admit(command)
+                .map_err(Fault::from)
+                .and_then(|()| self.answer_in_time(rows, command, now));
+            reply_of(budget.answered(answer))
+        };
+        let mut left = commands.into_iter();
+        let mut replies = Vec::with_capacity(left.len());
+        while left.len() > 0 {
+            self.foresee(rows, left.clone().take(FORESEEN_COMMANDS));
+            replies.extend(left.by_ref().take(FORESEEN_COMMANDS).map(&mut read));
+        }
+        replies
+    }
+}
+
+/// What the asker of a read is told.
+pub(super) fn reply_of(answer: Answer) -> Reply {
+    match answer {
+        Ok(reply) => reply,
+        Err(Fault::Refused(error)) => error.into(),
+        Err(Fault::Elsewhere(redirect)) => Reply::Redirect(redirect),
+        Err(Fault::Damaged(row)) => ReplyError::not_done(row).into(),
+    }
+}
