@@ -106,7 +106,7 @@ impl<R: Rows> Keeper for Reading<'_, R> {
     }
 
     fn time(&self) -> UnixMillis {
-        self.machine.meta.time
+        self.now
     }
 
     fn room(&self) -> usize {

@@ -133,3 +133,13 @@ fn without_room_a_script_may_not_begin_with_what_grows() {
     assert_eq!(replies[1], Reply::Integer(1));
     assert!(!matches!(replica.run(grows), Reply::Error(_)), "the next entry has room");
 }
+
+#[test]
+fn who_only_reads_is_told_the_time_of_its_read() {
+    let replica = Replica::new();
+    let Command::Eval(mut time) = eval("return redis.call('time')[1]", &[], &[]) else { panic!() };
+    time.is_read_only = true;
+    let later = UnixMillis(replica.time + 60_000);
+    let told = replica.machine.read(&replica.rows, &Command::Eval(time), later);
+    assert_eq!(told, bulk(&(later.0 / 1_000).to_string()));
+}
