@@ -91,7 +91,7 @@ fn bring_back(
 #[test]
 fn with_one_broken_link_every_key_is_reached_through_every_node() {
     let given = Given { advertise: Some(STAND_IN.into()), ..Given::default() };
-    let permit = gate::half();
+    let permit = gate::little();
     let ports = port::dev();
     let link = Link::start(ports.redis + 1, ports.redis);
     let cluster = ByHand::start_at(permit, ports, BTreeMap::from([(2, given)]));
@@ -134,7 +134,7 @@ fn with_one_broken_link_every_key_is_reached_through_every_node() {
 
 #[test]
 fn nodes_that_have_moved_are_found_again() {
-    let mut cluster = ByHand::start(gate::half(), BTreeMap::new());
+    let mut cluster = ByHand::start(gate::little(), BTreeMap::new());
     assert!(cluster.client(1).command(&["SET", "moved", "1"]).is_ok());
     // The highest id dials nobody, and the others know nothing of its new address.
     cluster.kill(3);

@@ -21,7 +21,7 @@ const VALUE_BYTES: usize = 200_000;
 
 #[test]
 fn nodes_are_ready_when_they_have_caught_up_and_stop_one_at_a_time() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_calm();
     cluster.wait_until_whole(LIMIT);
     for node in 1..=NODES {
         assert_eq!(cluster.http_get(node, "/healthz").0, 200);
@@ -82,7 +82,7 @@ fn nodes_are_ready_when_they_have_caught_up_and_stop_one_at_a_time() {
 
 #[test]
 fn a_group_of_which_no_replica_is_left_is_named() {
-    let cluster = Cluster::start_with(gate::half(), &["--replication", "1"]);
+    let cluster = Cluster::start_with(gate::little(), &["--replication", "1"]);
     let status = cluster.wait_for_status("all are led", LIMIT, |status| {
         status.groups.len() == 3 && status.groups.iter().all(|group| group.leader.is_some())
     });

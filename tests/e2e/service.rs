@@ -13,7 +13,7 @@ use crate::{ctl, gate, metrics, process};
 
 #[test]
 fn systemd_hears_of_start_life_and_stop() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_calm();
     let folder = tempfile::tempdir().expect("a temporary folder");
     let path = folder.path().join("notify");
     let socket = UnixDatagram::bind(&path).expect("a socket");
@@ -35,7 +35,7 @@ fn systemd_hears_of_start_life_and_stop() {
 
 #[test]
 fn the_log_is_json_on_request_and_its_filter_changes_while_it_runs() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_calm();
     cluster.kill(1);
     cluster.revive_with(1, &[("ERAFT_LOG_FORMAT", "json")]);
     let filters = || ctl::stdout(&cluster.ctl(&["log"]));
@@ -60,7 +60,7 @@ fn the_log_is_json_on_request_and_its_filter_changes_while_it_runs() {
 
 #[test]
 fn helpers_find_their_work_and_may_vanish() {
-    let cluster = Cluster::start_wide(gate::half(), 4, 4);
+    let cluster = Cluster::start_wide(gate::little(), 4, 4);
     let [mut near, mut other] = [5, 6].map(|id| Newcomer::start_with(&cluster, id, &["--helper"]));
     wait_for_table(&cluster, "no votes", |table| {
         [4, 5].map(|place| &table["nodes"][place]["draining"]) == [true; 2]
@@ -89,7 +89,7 @@ fn helpers_find_their_work_and_may_vanish() {
 
 #[test]
 fn a_node_that_is_given_notice_empties_itself() {
-    let mut cluster = Cluster::start_wide(gate::half(), 4, 3);
+    let mut cluster = Cluster::start_wide(gate::little(), 4, 3);
     let leaver = cluster.status().group(1).voters[0];
     cluster.kill(leaver);
     let node = cluster.revive_with(leaver, &[("ERAFT_NOTICE", "600")]);
