@@ -81,6 +81,7 @@ pub(crate) struct Ear {
     pub(crate) id: u64,
     inbox: Mutex<Inbox>,
     stirred: Notify,
+    sent_off: Notify,
 }
 
 #[derive(Debug, Default)]
@@ -89,6 +90,8 @@ struct Inbox {
     /// Of the list itself, once it is long.
     weight: Option<Weight>,
     bytes: usize,
+    /// The message that is being written. Here, so that it counts no more as soon as its client is let go.
+    taking: Option<Arc<Kept>>,
     /// Since when it has been well behind.
     behind: Option<Instant>,
     is_full: bool,
@@ -129,12 +132,24 @@ impl Ear {
     /// Forgets what the client has not taken; its connection is to end.
     pub(crate) fn let_go(&self) {
         *self.inbox() = Inbox { is_full: true, ..Inbox::default() };
+        self.sent_off.notify_one();
         self.stir();
     }
 
     /// Bytes that the client has not taken yet.
     pub(crate) fn behind(&self) -> usize {
-        self.inbox().bytes
+        let inbox = self.inbox();
+        inbox.bytes + inbox.taking.as_ref().map_or(0, |kept| kept.weight.bytes)
+    }
+
+    /// The message that [`Ear::next`] gave last is written.
+    pub(crate) fn taken(&self) {
+        self.inbox().taking = None;
+    }
+
+    /// Resolves when the client has to go.
+    pub(crate) async fn sent_off(&self) {
+        self.sent_off.notified().await;
     }
 
     /// Wakes its connection.
@@ -152,9 +167,11 @@ impl Ear {
     pub(crate) fn next(&self) -> Option<Heard> {
         let mut inbox = self.inbox();
         let next = inbox.heard.pop_front();
-        if let Some(heard) = &next {
-            inbox.bytes -= heard.bytes();
-        }
+        inbox.bytes -= next.as_ref().map_or(0, Heard::bytes);
+        inbox.taking = match &next {
+            Some(Heard::News { kept, .. }) => Some(kept.clone()),
+            _ => None,
+        };
         if inbox.bytes <= BEHIND_BYTES {
             inbox.behind = None;
         }

@@ -208,6 +208,16 @@ mod tests {
     }
 
     #[test]
+    fn a_message_counts_while_it_is_written() {
+        let (hub, ear) = (Hub::new(1_000), Ear::new(1));
+        hub.listen(&ear, Topic::Channel, &Bytes::from_static(b"c"));
+        publish(&hub, "c", Bytes::from(vec![0; 2_000]));
+        assert!(ear.next().is_some());
+        publish(&hub, "other", Bytes::new());
+        assert_eq!((ear.waiting(), hub.kept.load(Relaxed)), (None, 0));
+    }
+
+    #[test]
     fn when_all_together_are_too_far_behind_the_last_goes() {
         let hub = Hub::new(100_000);
         let ears = [(1, "slow"), (2, "busy"), (3, "busy")].map(|(id, channel)| {

@@ -348,7 +348,8 @@ impl Command {
         match self {
             Self::Words(words) => words.spec().is(flag::DENYOOM),
             Self::Limited { command, .. } | Self::Traced(command) => command.may_grow(with_scripts),
-            Self::Together { commands, .. } => commands.iter().any(|it| it.may_grow(with_scripts)),
+            // A script that is refused would leave it half done.
+            Self::Together { commands, .. } => commands.iter().any(Self::grows),
             Self::Eval(_) | Self::Call { .. } | Self::Script(ScriptCommand::Load(_)) => {
                 with_scripts && self.is_write()
             }

@@ -9,8 +9,9 @@ use crate::shard::{ConfigPayload, ConfigRequest};
 use crate::time::UnixMillis;
 use bytes::Bytes;
 
-/// Larger scripts would not be taken by replicas whose disks are fuller still.
-const TOLD_BYTES_MAX: usize = 60 * 1024;
+/// What a leader whose disk is nearly full has on its way, bytes: replicas whose disks are fuller still take little
+/// more at a time.
+pub(super) const LOW_DISK_BYTES_MAX: usize = 60 * 1024;
 
 /// Which state machine a group has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -26,7 +27,7 @@ impl PayloadKind {
     #[must_use]
     pub fn grows(self, work: &Work, tells_scripts: bool) -> bool {
         match work {
-            Work::Keys(asks) if tells_scripts && work.bytes() <= TOLD_BYTES_MAX => {
+            Work::Keys(asks) if tells_scripts && work.bytes() <= LOW_DISK_BYTES_MAX => {
                 asks.iter().any(|ask| ask.command.grows_without_scripts())
             }
             Work::Keys(asks) => asks.iter().any(|ask| ask.command.grows()),
@@ -92,14 +93,14 @@ impl Payload {
         }
     }
 
-    /// Whether the work should still go into this entry. An empty payload takes any.
+    /// Whether the work should still go into an entry of about so many bytes. An empty payload takes any.
     #[must_use]
-    pub fn fits(&self, work: &Work) -> bool {
+    pub fn fits(&self, work: &Work, bytes: usize) -> bool {
         match self {
             Self::Config(payload) => payload.requests.len() < limits::ENTRY_COMMANDS_MAX,
             Self::Keys(builder) => {
                 builder.len() + work.replies() <= limits::ENTRY_COMMANDS_MAX
-                    && builder.bytes() + work.bytes() <= limits::ENTRY_BYTES_TARGET
+                    && builder.bytes() + work.bytes() <= bytes
             }
         }
     }

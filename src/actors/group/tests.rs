@@ -547,3 +547,17 @@ fn on_a_full_disk_scripts_run_while_all_replicas_can_be_told_and_some_room_is_le
         assert_eq!(bench.outcomes.contains(&(1, Outcome::NotDone(Refusal::DiskLow))), !is_taken);
     }
 }
+
+#[test]
+fn on_a_full_disk_little_is_on_its_way_at_a_time() {
+    let mut bench = Bench::new();
+    bench.handle(Event::DiskLow(true));
+    bench.friend = false;
+    let before = bench.driver.status().last;
+    let del = Command::Del { keys: vec![Bytes::from(vec![b'k'; 25_000])] };
+    (1..=5).for_each(|unit| bench.send(unit, del.clone()));
+    assert_eq!(bench.driver.status().last, before.next());
+    bench.friend = true;
+    (0..limits::ELECTION_TICKS).for_each(|_| bench.handle(Event::Tick));
+    assert_eq!(bench.applied.0, before.0 + 3, "two of them fit an entry");
+}

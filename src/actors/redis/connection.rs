@@ -117,8 +117,9 @@ struct Inlet {
     buffer: BytesMut,
     /// The room that large ones take.
     held: Held,
-    /// That which an open transaction takes, and for how many bytes.
-    queued: (Held, usize),
+    /// That which an open transaction takes, and its bytes when it last asked for some.
+    queued: Held,
+    transaction: Option<usize>,
     guest: Guest,
 }
 
@@ -129,15 +130,17 @@ impl Inlet {
         output.holds_requests = false;
     }
 
-    /// Waits until more may be read, behind a transaction and a request of so many bytes. Always in this order: who
-    /// has room for a request waits for nobody who wants it.
-    async fn hold(&mut self, transaction: usize, request: usize) {
-        let (queued, before) = &mut self.queued;
-        if transaction < std::mem::replace(before, transaction) {
-            queued.answered();
+    /// Waits until a request of so many bytes may be read on, behind an open transaction of so many if there is one.
+    /// It takes one room or the other, so nobody has one and waits for the other.
+    async fn hold(&mut self, transaction: Option<usize>, request: usize) {
+        // It is another one than before.
+        if transaction < std::mem::replace(&mut self.transaction, transaction) {
+            self.queued.answered();
         }
-        queued.hold(transaction).await;
-        self.held.hold(request).await;
+        match transaction {
+            Some(bytes) => self.queued.hold(bytes.saturating_add(request.saturating_mul(2))).await,
+            None => self.held.hold(request).await,
+        }
     }
 }
 
@@ -201,8 +204,8 @@ impl Connection {
         let mut output =
             Output::new(stream, self.caller.entry.clone(), self.caller.port.registry.clone());
         let guest = self.caller.router.shared().closing.doors.enter();
-        let queued = (Held::new(self.caller.port.registry.queued.clone()), 0);
-        let mut inlet = Inlet { buffer: BytesMut::new(), held, queued, guest };
+        let queued = Held::new(self.caller.port.registry.queued.clone());
+        let mut inlet = Inlet { buffer: BytesMut::new(), held, queued, transaction: None, guest };
         let mut is_last = false;
         loop {
             self.caller.entry.holds(decoder.held_bytes().saturating_add(inlet.buffer.len()));
@@ -467,7 +470,7 @@ async fn next<S: AsyncRead + AsyncWrite + Unpin>(
         read = output.read(&mut inlet.buffer) => read.map(Next::Read),
         () = inlet.guest.told_to_go(), if is_between => Ok(Next::MustGo),
         () = inlet.held.outstayed() => Ok(Next::Outstayed),
-        () = inlet.queued.0.outstayed() => Ok(Next::Outstayed),
+        () = inlet.queued.outstayed() => Ok(Next::Outstayed),
         () = listening.stirred() => Ok(Next::News),
         () = async { tokio::time::sleep(idle_time_left.unwrap_or_default()).await },
             if idle_time_left.is_some() => Ok(Next::MustGo),

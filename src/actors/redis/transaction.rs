@@ -167,9 +167,9 @@ impl Transaction {
         Ok(parsed)
     }
 
-    /// Bytes that the queue takes in memory, about: as words, and as commands.
-    pub(super) fn bytes(&self) -> usize {
-        self.queue.as_ref().map_or(0, |queue| queue.kept_bytes + queue.bytes)
+    /// While it is open: bytes that it takes in memory, about, as words and as commands.
+    pub(super) fn bytes(&self) -> Option<usize> {
+        self.queue.as_ref().map(|queue| queue.kept_bytes + queue.bytes)
     }
 
     /// What is queued.
@@ -311,4 +311,20 @@ fn assembled(shapes: Vec<Shape>, replies: Vec<Reply>, later: Vec<Reply>) -> Repl
         Shape::Later(_) => later.next().unwrap_or(Reply::Nil),
     });
     Reply::Array(shown.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_quarter_of_a_million_deletes_fit() {
+        let mut transaction = Transaction::default();
+        transaction.begin(0);
+        let del = Command::Del { keys: vec![Bytes::from(vec![b'k'; 40])] };
+        let mut fits =
+            || !matches!(transaction.queue(Ok(Parsed::Data(del.clone()))), Reply::Error(_));
+        let queued = (0..1_000_000).take_while(|_| fits()).count();
+        assert!((250_000..350_000).contains(&queued), "{queued}");
+    }
 }

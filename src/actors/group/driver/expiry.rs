@@ -1,7 +1,7 @@
 //! The entry that moves the group's time on when a key is due, and who waits for it.
 //!
-//! What must always hold: a read that comes after a key's deadline is answered behind such an entry, here and at
-//! observers.
+//! A read that comes after a key's deadline is answered behind such an entry, here and at observers. It shares one
+//! that is not committed yet, so it may go by a time that is as old as a commit takes.
 
 use super::Driver;
 use crate::actors::group::event::{Effects, Now};

@@ -4,7 +4,7 @@ use super::Driver;
 use crate::actors::group::clock::APART_MILLIS;
 use crate::actors::group::deadlines;
 use crate::actors::group::event::{ApplyItem, ConfirmedRead, Effects, Now, ReplyTo, Route};
-use crate::actors::group::payload::{Payload, speaks};
+use crate::actors::group::payload::{LOW_DISK_BYTES_MAX, Payload, speaks};
 use crate::ids::Index;
 use crate::kv::NO_ROOM_LEVEL;
 use crate::limits;
@@ -134,10 +134,11 @@ impl Driver {
             return;
         };
         let ahead = self.look_ahead(now, out);
+        let target = if self.disk_low { LOW_DISK_BYTES_MAX } else { limits::ENTRY_BYTES_TARGET };
         while let Some((_, first)) = self.queued.front() {
             // What is larger than an entry usually is goes alone. Without room it waits for commits.
             let bytes = first.work.bytes().max(limits::ENTRY_BYTES_TARGET) + ENTRY_SLACK_BYTES;
-            if !self.raft.has_room_for(bytes) {
+            if !self.raft.has_room_for(bytes) || self.disk_low && self.proposals.entries() > 0 {
                 return;
             }
             let mut payload = Payload::new(self.kind, time, self.level);
@@ -146,7 +147,7 @@ impl Driver {
             }
             let mut routes = Vec::new();
             while let Some((_, unit)) = self.queued.front() {
-                if !payload.is_empty() && !payload.fits(&unit.work) {
+                if !payload.is_empty() && !payload.fits(&unit.work, target) {
                     break;
                 }
                 let (to, mut unit) = self.queued.pop_front().expect("just seen");

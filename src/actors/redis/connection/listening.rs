@@ -213,14 +213,29 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> io::Result<()> {
         let ear = &self.caller.entry.ear;
-        let Some(waiting) = ear.waiting() else {
-            tracing::info!(
-                client = %self.caller.entry.address,
-                "a client that listens is let go: it does not take its messages"
-            );
-            return Err(io::ErrorKind::ConnectionAborted.into());
-        };
-        for heard in std::iter::from_fn(|| ear.next()).take(waiting) {
+        match ear.waiting() {
+            Some(0) => return Ok(()),
+            Some(waiting) => tokio::select! {
+                biased;
+                brought = self.bring(waiting, output) => return brought,
+                () = ear.sent_off() => {}
+            },
+            None => {}
+        }
+        tracing::info!(
+            client = %self.caller.entry.address,
+            "a client that listens is let go: it does not take its messages"
+        );
+        Err(io::ErrorKind::ConnectionAborted.into())
+    }
+
+    async fn bring<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        messages: usize,
+        output: &mut Output<'_, S>,
+    ) -> io::Result<()> {
+        let ear = &self.caller.entry.ear;
+        for heard in std::iter::from_fn(|| ear.next()).take(messages) {
             if let Heard::Command(line) = heard {
                 output.reply(Reply::Status(line.to_string()), self.caller.version).await?;
             } else if let Some(items) = self.message(heard) {
@@ -229,6 +244,7 @@ impl Connection {
             // The node's actors wait on this thread behind all who listen.
             tokio::task::coop::consume_budget().await;
         }
+        ear.taken();
         Ok(())
     }
 

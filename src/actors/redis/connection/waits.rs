@@ -73,6 +73,7 @@ impl Connection {
             // Those before it are not kept waiting, nor are others for their room.
             output.write().await?;
             inlet.answered(output);
+            inlet.queued.answered();
             blocked.get_or_insert_with(|| entry.blocked(&port.registry, &words));
             let command = Command::Words(words.clone());
             let mode = self.caller.mode();

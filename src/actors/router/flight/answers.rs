@@ -19,8 +19,10 @@ impl Inner {
                 if let Some(named) = refusal.elsewhere() {
                     self.asked_in_vain(answer.unit, named);
                 }
-                if refusal == Refusal::DiskLow && self.thin_out(answer.unit).is_some() {
-                    return self.send(answer.unit, now);
+                if refusal == Refusal::DiskLow
+                    && let Some(rest) = self.thin_out(answer.unit)
+                {
+                    return self.send(rest, now);
                 }
                 self.refused(answer.unit, refusal, now);
             }
@@ -59,9 +61,9 @@ impl Inner {
         whole
     }
 
-    /// Answers the commands of a pipeline for which a full disk was the reason; the others are to be sent again.
+    /// Answers the commands of a pipeline for which a full disk was the reason; the others become a new unit.
     /// Native clients repeat what was refused, in its order, so theirs stay together.
-    fn thin_out(&mut self, id: UnitId) -> Option<()> {
+    fn thin_out(&mut self, id: UnitId) -> Option<UnitId> {
         let flight = self.flights.get(&id).filter(|flight| flight.open == 0)?;
         let Work::Keys(asks) = &flight.work else { return None };
         let reasons = [Command::grows_without_scripts, Command::grows];
@@ -79,8 +81,9 @@ impl Inner {
         flight.work = Work::Keys(left);
         flight.is_read = flight.work.is_read();
         flight.sink = Sink::Part(Gather::new(replies, places.len(), flight.sink), places);
-        self.flights.insert(id, flight);
-        Some(())
+        // Its client cannot be sent elsewhere with a part.
+        flight.mode = Mode::Cluster;
+        Some(self.insert(*flight))
     }
 
     /// A refusal is definite for the attempt it answers; an earlier attempt may still be on its way.

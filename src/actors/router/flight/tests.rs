@@ -271,6 +271,7 @@ fn on_a_full_disk_a_pipeline_goes_on_without_what_grows() {
         let ticket = router.submit([(Target::Group(GroupId(3)), work)], Mode::Cluster);
         let unit = UnitId(router.0.borrow().last_unit);
         router.answered(vec![Answer { unit, outcome: Outcome::NotDone(Refusal::DiskLow) }]);
+        let unit = UnitId(router.0.borrow().last_unit);
         assert_eq!(router.0.borrow().flights[&unit].work, Work::Keys(vec![del]));
         router.answered(vec![Answer { unit, outcome: Outcome::Done(vec![Reply::Integer(1)]) }]);
         let full = || Reply::from(ReplyError::no_room());
