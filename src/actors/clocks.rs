@@ -11,9 +11,9 @@ use std::sync::RwLock;
 
 /// A peer's word on its clock is believed for this long, milliseconds.
 const FRESH_MILLIS: u64 = 10_000;
-/// So many words are the last ones, and up to as many again.
+/// Words are counted in runs of about so many; the present run and the one before are the last words.
 const WORDS: u32 = 20;
-/// A clock that falls back by more was set, or the own one was, milliseconds.
+/// A distance that changes by more comes from a clock that was set, not from a wait, milliseconds.
 const HELD_UP_MILLIS_MAX: u64 = 1_000;
 
 /// See the module's first lines.

@@ -1,4 +1,7 @@
 //! What a client gets without asking, from when it is there until its connection takes it.
+//!
+//! What must always hold: a message counts once in the hub's sum until its last listener has written it, and for a
+//! client that is let go it counts no more from that moment on.
 
 use crate::kv::{News, Topic};
 use bytes::Bytes;

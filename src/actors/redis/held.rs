@@ -1,6 +1,7 @@
 //! The room for large requests: what connections hold of them, from their headers to their answers, is bounded
 //! for the node as a whole. Who finds no room waits, and the client's bytes stay in its socket. Large answers have
-//! a room of their own, which is taken before they are asked for, as far as can be told then.
+//! a room of their own, which is taken before they are asked for, as far as can be told then. So have open
+//! transactions, with the requests that come within them.
 //!
 //! What must always hold:
 //! - room is given to those who wait in turn, for a whole request at once, so far as its headers tell;
