@@ -6,7 +6,7 @@
 
 use crate::actors::apply::{ApplyInboxes, Forgotten};
 use crate::actors::beat;
-use crate::actors::group::event::Event;
+use crate::actors::group::event::{Event, Fullness};
 use crate::actors::metrics;
 use crate::actors::process;
 use crate::actors::shared::Shared;
@@ -214,13 +214,15 @@ pub(super) struct GcWorker {
     /// Free bytes, and looks at them since the last one at everything.
     free: u64,
     looks: u32,
+    /// What the replicas know.
+    told: Fullness,
 }
 
 impl GcWorker {
     /// Starts the worker, supervised, on this thread.
     pub(super) fn start_here(seed: GcSeed) -> Addr<Self> {
-        let (gc, restarts) = (Gc::default(), Restarts::default());
-        Supervisor::start(move |_| Self { seed, gc, restarts, free: u64::MAX, looks: 0 })
+        let (gc, restarts, told) = (Gc::default(), Restarts::default(), Fullness::Roomy);
+        Supervisor::start(move |_| Self { seed, gc, restarts, free: u64::MAX, looks: 0, told })
     }
 
     /// A disk may fill up between two looks at everything.
@@ -238,6 +240,12 @@ impl GcWorker {
             self.step();
         } else if let Some(GcStep::Room(room)) = self.gc.look_at_disk(self.free) {
             self.tell(room);
+        }
+        let fullness = self.seed.shared.disk.fullness();
+        if std::mem::replace(&mut self.told, fullness) != fullness {
+            for replica in self.seed.shared.replicas().values() {
+                replica.addr.do_send(Event::Disk(fullness).into());
+            }
         }
     }
 
@@ -306,13 +314,6 @@ impl GcWorker {
                 tracing::info!(%dir, "the disk has room again: all writes are taken");
                 home.fill_reserve();
             }
-        }
-        drop(home);
-        if low == was_low {
-            return;
-        }
-        for replica in shared.replicas().values() {
-            replica.addr.do_send(Event::DiskLow(low).into());
         }
     }
 }

@@ -2,6 +2,7 @@
 
 use crate::actors::detours::Detours;
 use crate::actors::doors::Doors;
+use crate::actors::group::event::Fullness;
 use crate::actors::guesses::Guesses;
 use crate::actors::hints::Hints;
 use crate::actors::liveness::{Alarms, Health, LogPulse, Watch};
@@ -11,7 +12,7 @@ use crate::age::Ages;
 use crate::ids::GroupId;
 use crate::net::message::Answer;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedSender;
@@ -62,6 +63,16 @@ pub struct DiskNews {
     pub log_bytes: AtomicU64,
     /// What the log thread is doing. Written by it.
     pub pulse: LogPulse,
+}
+
+impl DiskNews {
+    pub(super) fn fullness(&self) -> Fullness {
+        match (self.low.load(Relaxed), self.scant.load(Relaxed)) {
+            (false, _) => Fullness::Roomy,
+            (true, false) => Fullness::Low,
+            (true, true) => Fullness::Scant,
+        }
+    }
 }
 
 /// What clients ask, and how they are answered.

@@ -9,7 +9,7 @@ use super::coverage::Kind;
 use super::network::Weather;
 use super::swarm::ALL;
 use super::world::{Happening, World};
-use eraft::actors::group::event::Event;
+use eraft::actors::group::event::{Event, Fullness};
 use eraft::ids::NodeId;
 use eraft::store::disk::Crash;
 
@@ -236,10 +236,11 @@ impl World {
     }
 
     fn low_disk(&mut self, id: NodeId) {
-        let low = self.faults.below(3) != 0;
+        let fullness =
+            [Fullness::Roomy, Fullness::Low, Fullness::Scant][self.faults.below(3) as usize];
         if let Some(process) = &mut self.nodes[id.0 as usize - 1].process {
             for group in ALL {
-                process.push(group, Event::DiskLow(low));
+                process.push(group, Event::Disk(fullness));
             }
         }
     }

@@ -14,7 +14,7 @@ use super::reconfigure::Prospects;
 use super::scanners::Scanners;
 use super::stewards::Tasks;
 use super::swarm::{ALL, GROUPS, LATE, Swarm};
-use eraft::actors::group::event::Event;
+use eraft::actors::group::event::{Event, Fullness};
 use eraft::age::Reach;
 use eraft::ids::{GroupId, Incarnation, NodeId};
 use eraft::net::message::{Answer, Pulse, SnapshotFrame, Unit};
@@ -461,7 +461,7 @@ impl World {
         for node in &mut self.nodes {
             let Some(process) = &mut node.process else { continue };
             for group in ALL {
-                process.push(group, Event::DiskLow(false));
+                process.push(group, Event::Disk(Fullness::Roomy));
             }
         }
     }

@@ -178,8 +178,9 @@ impl GroupActor {
         if let Some(routing) = self.seed.shared.routing() {
             self.run(Event::Level(routing.table().feature_level), context);
         }
-        if self.seed.shared.disk.low.load(Relaxed) {
-            self.run(Event::DiskLow(true), context);
+        let fullness = self.seed.shared.disk.fullness();
+        if fullness.is_low() {
+            self.run(Event::Disk(fullness), context);
         }
         if self.seed.shared.closing.stopping.load(Relaxed) {
             self.run(Event::Stop, context);
@@ -341,7 +342,6 @@ impl GroupActor {
             let room = self.seed.shared.disk.room.load(Relaxed);
             core.driver.set_log_worth(self.seed.board.stats().bytes.min(room / 2));
         }
-        core.driver.set_disk_scant(self.seed.shared.disk.scant.load(Relaxed));
         let is_health = matches!(event, Event::Health { .. });
         let effects = &mut self.effects;
         let handled = guarded(|| core.driver.handle(event, now, effects));

@@ -19,7 +19,7 @@ mod units;
 use super::caretaker::Caretaker;
 use super::clock::StampClock;
 use super::event::{
-    Applied, ApplyItem, Effects, Event, Lead, Leaver, Now, Offer, ReplyTo, SnapshotUse,
+    Applied, ApplyItem, Effects, Event, Fullness, Lead, Leaver, Now, Offer, ReplyTo, SnapshotUse,
 };
 use super::freshness::Freshness;
 use super::line::Line;
@@ -84,8 +84,7 @@ pub struct Driver {
     ahead: i64,
     /// Under which name writes wait for other groups, and until when at most.
     held: Option<(u64, MonoMillis)>,
-    disk_low: bool,
-    disk_scant: bool,
+    disk: Fullness,
     /// The cluster's feature level.
     level: u32,
     stopping: bool,
@@ -156,8 +155,7 @@ impl Driver {
             questions: Vec::new(),
             ahead: 0,
             held: None,
-            disk_low: false,
-            disk_scant: false,
+            disk: Fullness::Roomy,
             level: 0,
             stopping: false,
             passing: Passing::No,
@@ -188,11 +186,6 @@ impl Driver {
     /// needs the next one, for ever.
     pub fn set_log_worth(&mut self, bytes: u64) {
         self.log_worth = bytes;
-    }
-
-    /// Whether the disk is too full even for scripts, which may add data once they have removed some.
-    pub fn set_disk_scant(&mut self, is_scant: bool) {
-        self.disk_scant = is_scant;
     }
 
     /// The cluster's feature level, by which entries are written.
@@ -336,7 +329,7 @@ impl Driver {
                 }
                 self.let_go(Leaver { node, disk, request });
             }
-            Event::DiskLow(low) => self.disk_low = low,
+            Event::Disk(fullness) => self.disk = fullness,
             Event::Level(level) => self.set_level(level),
             Event::Measure => self.freshness.ask(&mut self.raft),
             Event::Helpers { observers, secretaries } => {

@@ -29,6 +29,25 @@ pub enum ReplyTo {
     Node(NodeId),
 }
 
+/// What a node's disk still has room for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fullness {
+    /// Everything.
+    Roomy,
+    /// Deletes, and scripts, which may add data once they have removed some.
+    Low,
+    /// Deletes alone.
+    Scant,
+}
+
+impl Fullness {
+    /// Whether writes that grow the data are refused.
+    #[must_use]
+    pub fn is_low(self) -> bool {
+        self > Self::Roomy
+    }
+}
+
 /// Something that happened.
 #[derive(Debug)]
 pub enum Event {
@@ -74,8 +93,8 @@ pub enum Event {
     Unreachable(NodeId),
     /// Give the lead to this node.
     Transfer(NodeId),
-    /// The disk is (not) nearly full.
-    DiskLow(bool),
+    /// How full the disk is.
+    Disk(Fullness),
     /// The cluster's feature level.
     Level(u32),
     /// Give up the lead and take no more units: the node stops.

@@ -2,7 +2,7 @@
 
 use super::caretaker::Wish;
 use super::driver::Driver;
-use super::event::{Applied, ApplyItem, Effects, Event, Leaver, Now, Proposed, ReplyTo};
+use super::event::{Applied, ApplyItem, Effects, Event, Fullness, Leaver, Now, Proposed, ReplyTo};
 use super::payload::PayloadKind;
 use crate::actors::liveness::{Health, PeerHealth};
 use crate::ids::{Generation, GroupId, Incarnation, Index, NodeId, Term};
@@ -532,17 +532,16 @@ fn a_read_does_not_go_by_the_time_of_an_entry_that_has_long_waited_to_be_applied
 #[test]
 fn on_a_full_disk_scripts_run_while_all_replicas_can_be_told_and_some_room_is_left() {
     let script = |bytes| Command::Script(ScriptCommand::Load(Bytes::from(vec![b' '; bytes])));
-    for (level, is_scant, command, is_taken) in [
-        (NO_ROOM_LEVEL, false, script(1), true),
-        (NO_ROOM_LEVEL, false, set(1), false),
-        (NO_ROOM_LEVEL, false, script(100_000), false),
-        (NO_ROOM_LEVEL, true, script(1), false),
-        (NO_ROOM_LEVEL - 1, false, script(1), false),
+    for (level, fullness, command, is_taken) in [
+        (NO_ROOM_LEVEL, Fullness::Low, script(1), true),
+        (NO_ROOM_LEVEL, Fullness::Low, set(1), false),
+        (NO_ROOM_LEVEL, Fullness::Low, script(100_000), false),
+        (NO_ROOM_LEVEL, Fullness::Scant, script(1), false),
+        (NO_ROOM_LEVEL - 1, Fullness::Low, script(1), false),
     ] {
         let mut bench = Bench::new();
         bench.driver.set_level(level);
-        bench.driver.set_disk_scant(is_scant);
-        bench.handle(Event::DiskLow(true));
+        bench.handle(Event::Disk(fullness));
         bench.send(1, command);
         assert_eq!(bench.outcomes.contains(&(1, Outcome::NotDone(Refusal::DiskLow))), !is_taken);
     }
@@ -551,7 +550,7 @@ fn on_a_full_disk_scripts_run_while_all_replicas_can_be_told_and_some_room_is_le
 #[test]
 fn on_a_full_disk_little_is_on_its_way_at_a_time() {
     let mut bench = Bench::new();
-    bench.handle(Event::DiskLow(true));
+    bench.handle(Event::Disk(Fullness::Low));
     bench.friend = false;
     let before = bench.driver.status().last;
     let del = Command::Del { keys: vec![Bytes::from(vec![b'k'; 25_000])] };

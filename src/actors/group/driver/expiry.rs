@@ -25,7 +25,7 @@ impl Driver {
             self.due_entry = None;
         }
         let due = self.next_due;
-        let tidies = self.tidying.is_due(now.mono, self.disk_low);
+        let tidies = self.tidying.is_due(now.mono, self.disk.is_low());
         let wants_entry = |time| tidies || due.is_some_and(|due| time >= due);
         if self.due_entry.is_some()
             || self.lead.role != Role::Leader
@@ -46,8 +46,9 @@ impl Driver {
     /// the clock's ticks: keys may expire every millisecond.
     #[must_use]
     pub fn is_behind(&self) -> bool {
-        self.due_entry
-            .is_some_and(|(_, at)| self.is_sweep_cut || self.tidying.is_pressing(at, self.disk_low))
+        self.due_entry.is_some_and(|(_, at)| {
+            self.is_sweep_cut || self.tidying.is_pressing(at, self.disk.is_low())
+        })
     }
 
     /// When a leader that sleeps has to expire a key, by the clock of `now`.

@@ -181,7 +181,7 @@ impl Driver {
         }
         if let Some(needed) = self.raft.matched_by_all_heard() {
             let too_many = Index(status.last.0.saturating_sub(LOG_ENTRIES_MAX));
-            let worth = if self.disk_low { 0 } else { self.log_worth };
+            let worth = if self.disk.is_low() { 0 } else { self.log_worth };
             let too_large = self.log.index_before(worth).unwrap_or_default();
             let too_old = must_go.unwrap_or_default().min(too_large.max(too_many));
             through = through.min(needed.max(too_old));

@@ -3,7 +3,9 @@
 use super::Driver;
 use crate::actors::group::clock::APART_MILLIS;
 use crate::actors::group::deadlines;
-use crate::actors::group::event::{ApplyItem, ConfirmedRead, Effects, Now, ReplyTo, Route};
+use crate::actors::group::event::{
+    ApplyItem, ConfirmedRead, Effects, Fullness, Now, ReplyTo, Route,
+};
 use crate::actors::group::payload::{LOW_DISK_BYTES_MAX, Payload, speaks};
 use crate::ids::Index;
 use crate::kv::NO_ROOM_LEVEL;
@@ -34,7 +36,7 @@ impl Driver {
         let waiting =
             self.line.units() + self.queued.len() + self.proposals.units() + self.reads.units();
         let room = limits::GROUP_REQUESTS_MAX.saturating_sub(waiting);
-        let tells_scripts = self.level >= NO_ROOM_LEVEL && !self.disk_scant;
+        let tells_scripts = self.level >= NO_ROOM_LEVEL && self.disk < Fullness::Scant;
         for (position, mut unit) in units.into_iter().enumerate() {
             // Its view was confirmed with the first piece: no lead and no quorum are needed.
             if unit.work.goes_on() && speaks(self.kind, &unit.work) {
@@ -68,7 +70,7 @@ impl Driver {
                     self.hold(hold, now);
                 }
                 self.reads.gather(ConfirmedRead { to: from, unit: unit.id, work: unit.work });
-            } else if self.disk_low && self.kind.grows(&unit.work, tells_scripts) {
+            } else if self.disk.is_low() && self.kind.grows(&unit.work, tells_scripts) {
                 refuse(from, &unit, Refusal::DiskLow, out);
             } else {
                 self.line.come(from, unit, &mut self.queued);
@@ -134,15 +136,17 @@ impl Driver {
             return;
         };
         let ahead = self.look_ahead(now, out);
-        let target = if self.disk_low { LOW_DISK_BYTES_MAX } else { limits::ENTRY_BYTES_TARGET };
+        let target =
+            if self.disk.is_low() { LOW_DISK_BYTES_MAX } else { limits::ENTRY_BYTES_TARGET };
         while let Some((_, first)) = self.queued.front() {
             // What is larger than an entry usually is goes alone. Without room it waits for commits.
             let bytes = first.work.bytes().max(limits::ENTRY_BYTES_TARGET) + ENTRY_SLACK_BYTES;
-            if !self.raft.has_room_for(bytes) || self.disk_low && self.proposals.entries() > 0 {
+            if !self.raft.has_room_for(bytes) || self.disk.is_low() && self.proposals.entries() > 0
+            {
                 return;
             }
             let mut payload = Payload::new(self.kind, time, self.level);
-            if self.disk_low && self.level >= NO_ROOM_LEVEL {
+            if self.disk.is_low() && self.level >= NO_ROOM_LEVEL {
                 payload = payload.without_room();
             }
             let mut routes = Vec::new();
