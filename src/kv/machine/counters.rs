@@ -20,7 +20,8 @@ impl Machine {
         };
         let overflow = || ReplyError::err("increment or decrement would overflow");
         let after = before.checked_add(by).ok_or_else(overflow)?;
-        let text = after.to_string();
+        let mut digits = itoa::Buffer::new();
+        let text = digits.format(after);
         self.check_size(text.len() as u64)?;
         self.put(rows, slot, held.as_ref().map_or(Life::Endless, Life::of), text.as_bytes());
         self.notes.changed(Class::String, "incrby", key);

@@ -307,7 +307,7 @@ fn word(meter: &Meter, value: &Value) -> Option<Bytes> {
         Value::Text(text) => Some(text.bytes().clone()),
         #[expect(clippy::cast_possible_truncation, reason = "it is whole, and fits")]
         Value::Number(number) if number.fract() == 0.0 && number.abs() < WHOLE_MAX => {
-            Some((*number as i64).to_string().into())
+            Some(Bytes::copy_from_slice(itoa::Buffer::new().format(*number as i64).as_bytes()))
         }
         Value::Number(number) => {
             let text = number::score(*number);

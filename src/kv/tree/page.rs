@@ -19,6 +19,9 @@ pub(super) const INNER: u8 = 1;
 pub(super) const BEGIN: usize = 1;
 /// A node that grows gets room for one more of so many parts of itself.
 const GROWTH_PARTS: usize = 16;
+/// If it grows at an end, as those of queues do, for so many more of what it gets, up to so many bytes.
+const QUEUED_TIMES: usize = 6;
+const QUEUED_BYTES_MAX: usize = 1024;
 
 /// The bytes of a node, as they are stored or as they have been changed since.
 #[derive(Clone, Debug)]
@@ -60,7 +63,9 @@ impl Page {
         let (before, written) = (bytes.len(), parts.iter().map(|part| part.len()).sum::<usize>());
         let after = before + written - place.len();
         if after > bytes.capacity() {
-            bytes.reserve_exact(after - before + before / GROWTH_PARTS);
+            let is_queue = place.end == before || place.start == BEGIN;
+            let queued = if is_queue { (written * QUEUED_TIMES).min(QUEUED_BYTES_MAX) } else { 0 };
+            bytes.reserve_exact(after - before + queued.max(before / GROWTH_PARTS));
         }
         if after != before {
             bytes.resize(after.max(before), 0);

@@ -18,7 +18,8 @@ pub(super) fn millis(id: Id) -> u64 {
 }
 
 pub(super) fn shown(id: Id) -> Reply {
-    Reply::text(format!("{}-{}", millis(id), id as u64))
+    let [mut first, mut second] = [itoa::Buffer::new(); 2];
+    Reply::text([first.format(millis(id)), "-", second.format(id as u64)].concat())
 }
 
 /// An id as it orders elements.
