@@ -10,9 +10,14 @@ use std::time::Duration;
 use eraft::ids::NodeId;
 use eraft::net::tls::{Role, create_ca, issue};
 use nix::sys::signal::Signal;
+use rustls::client::WantsClientCert;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, ClientConnection, RootCertStore, StreamOwned};
+use rustls::version::TLS13;
+use rustls::{
+    ClientConfig, ClientConnection, ConfigBuilder, RootCertStore, StreamOwned,
+    SupportedProtocolVersion,
+};
 
 use crate::cluster::Cluster;
 use crate::ctl;
@@ -26,20 +31,29 @@ use crate::talk::eventually;
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// A client of a Redis port with TLS.
-struct Visitor(StreamOwned<ClientConnection, TcpStream>);
+pub(crate) struct Visitor(StreamOwned<ClientConnection, TcpStream>);
 
 impl Visitor {
     /// Comes in only if the port shows node 3's certificate of this authority.
     fn enter(address: &str, authority: &Path) -> io::Result<Visitor> {
+        Self::enter_with(address, Self::trusting(authority, &TLS13).with_no_client_auth())
+    }
+
+    pub(crate) fn trusting(
+        authority: &Path,
+        version: &'static SupportedProtocolVersion,
+    ) -> ConfigBuilder<ClientConfig, WantsClientCert> {
         let mut roots = RootCertStore::empty();
         let ca = CertificateDer::from_pem_file(authority.join("ca.pem")).expect("an authority");
         roots.add(ca).expect("an authority");
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let config = ClientConfig::builder_with_provider(provider)
-            .with_safe_default_protocol_versions()
-            .expect("it has them")
+        ClientConfig::builder_with_provider(provider)
+            .with_protocol_versions(&[version])
+            .expect("it has that")
             .with_root_certificates(roots)
-            .with_no_client_auth();
+    }
+
+    pub(crate) fn enter_with(address: &str, config: ClientConfig) -> io::Result<Visitor> {
         let name = ServerName::try_from("node-3.eraft").expect("a name");
         let connection = ClientConnection::new(Arc::new(config), name).expect("a good name");
         let stream = TcpStream::connect(address)?;
@@ -96,7 +110,7 @@ fn a_redis_port_takes_new_certificates_and_keeps_good_ones() {
     fs::write(&certificate, &whole[..whole.len() / 2]).expect("written");
     process::signal(process, Signal::SIGHUP);
     let log = cluster.folder.join("node-3/log-revived");
-    let said = "the Redis ports go on with the certificates that they had";
+    let said = "the certificates of the Redis ports stay as they were";
     eventually("it says what is wrong", || {
         fs::read_to_string(&log).is_ok_and(|log| log.contains(said) && log.contains("ends before"))
     });

@@ -44,6 +44,7 @@ mod bad_resp;
 mod bad_start;
 mod catchup;
 mod certificates;
+mod client_certificates;
 mod client_programs;
 mod client_rust;
 mod clocks;

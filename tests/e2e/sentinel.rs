@@ -3,13 +3,14 @@
 use crate::cluster::Cluster;
 use crate::helpers::places;
 use crate::moves::ctl;
+use crate::resp::Client;
 use crate::talk::{LIMIT, next, says, until};
 use crate::{gate, outside};
 use std::process::Command;
 
 #[test]
 fn a_node_names_itself_while_it_serves_and_tells_who_has_died() {
-    let cluster = Cluster::start_plain(gate::half());
+    let cluster = Cluster::start_plain(gate::little());
     let [one, two] = [1, 2].map(|node| cluster.plain(node).replace(':', " "));
     let (mut client, mut listener) = (cluster.client(2), cluster.client(2));
     says(&mut client, "CONFIG SET sentinel-master-names shop", "+OK");
@@ -20,6 +21,9 @@ fn a_node_names_itself_while_it_serves_and_tells_who_has_died() {
     says(&mut client, "SENTINEL GET-MASTER-ADDR-BY-NAME shop", &two.replace(' ', "\", \""));
     says(&mut client, "SENTINEL MASTER shop", r#""flags", "master""#);
     says(&mut client, "SENTINEL REPLICAS shop", &cluster.plain(3));
+    let replicas = client.line("SENTINEL SLAVES shop");
+    let as_predis_reads_flags = replicas.items()[0].items()[9].text();
+    assert_eq!(as_predis_reads_flags, "disconnected");
     let id = cluster.client(3).line("SENTINEL MYID").text();
     says(&mut client, "SENTINEL SENTINELS shop", &id);
     listener.line("SUBSCRIBE +switch-master");
@@ -30,7 +34,12 @@ fn a_node_names_itself_while_it_serves_and_tells_who_has_died() {
     says(&mut client, "SENTINEL SLAVES shop", "s_down");
     cluster.kill(3);
     until("it names nobody", || client.line("SENTINEL MASTERS").items().is_empty().then_some(()));
-    says(&mut client, "SENTINEL GET-MASTER-ADDR-BY-NAME shop", "NOQUORUM");
+    says(&mut client, "SENTINEL CKQUORUM shop", "NOQUORUM");
+    client.send(b"SENTINEL GET-MASTER-ADDR-BY-NAME shop\r\n").expect("taken");
+    assert!(client.closed(), "who asks the way is sent to the next");
+    let mut client = Client::connect_with(&cluster.plain(2), LIMIT).expect("it listens");
+    says(&mut client, "GET k", "CLUSTERDOWN");
+    assert!(client.closed(), "who is here already is, too");
 }
 
 #[test]

@@ -57,7 +57,7 @@ where
                 Ok(false) if asked => tracing::info!("SIGHUP: nothing new for {whose}"),
                 Ok(false) => {}
                 Err(ref why) if asked || told.as_ref() != Some(why) => {
-                    tracing::error!("{whose} go on with the certificates that they had: {why}");
+                    tracing::error!("the certificates of {whose} stay as they were: {why}");
                 }
                 Err(_) => {}
             }

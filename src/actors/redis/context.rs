@@ -4,9 +4,12 @@ use super::kind::PortKind;
 use super::registry::Registry;
 use crate::actors::metrics::PortMetrics;
 use crate::chance;
+use crate::net::seldom::Seldom;
 use crate::net::tls::RedisAcceptor;
+use std::io;
+use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use tokio::sync::watch;
 
 /// What both ports of a node have in common.
@@ -28,7 +31,10 @@ pub(super) struct PortContext {
     pub(super) metrics: PortMetrics,
     /// Another one in each life of the process.
     pub(super) run_id: u64,
+    /// Somebody has asked it as a Sentinel.
+    pub(super) is_sentinel: AtomicBool,
     random: AtomicU64,
+    refusals: Seldom,
 }
 
 impl PortContext {
@@ -46,12 +52,26 @@ impl PortContext {
             registry,
             metrics,
             run_id: chance::mixed(!random),
+            is_sentinel: AtomicBool::new(false),
             random: AtomicU64::new(random),
+            refusals: Seldom::default(),
         }
     }
 
     pub(super) fn shutdown(&self) {
         self.settings.shutdown.send_replace(true);
+    }
+
+    /// Says in the log why TLS has refused somebody, who mostly sees no more than a closed connection. Probes that
+    /// connect and go are not worth a line.
+    pub(super) fn handshake_failed(&self, client: SocketAddr, error: io::Error) -> io::Error {
+        // What tokio-rustls makes of all errors of rustls.
+        if error.kind() == io::ErrorKind::InvalidData
+            && let Some(unsaid) = self.refusals.again()
+        {
+            tracing::warn!(%client, unsaid, "a TLS handshake on a Redis port failed: {error}");
+        }
+        error
     }
 
     /// A number that nobody can foresee well enough to matter (which random key to give).

@@ -134,7 +134,7 @@ impl Port {
                     Some(tls) => {
                         match in_time(HANDSHAKE_TIMEOUT, &open.entry, tls.accept(stream)).await {
                             Ok(stream) => run(&mut connection, stream).await,
-                            Err(error) => Err(error),
+                            Err(error) => Err(context.handshake_failed(address, error)),
                         }
                     }
                 };

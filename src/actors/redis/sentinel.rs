@@ -2,7 +2,7 @@
 //!
 //! Every plain port speaks for the whole cluster, so nodes need not agree on a master: each names itself. Who answers
 //! lives, and a client need not wait until a death is noticed. A node that stops names another one; one that is cut
-//! off from the keys answers with an error, after which clients ask the next.
+//! off from the keys closes the connections of such clients, after which they ask the next.
 
 use super::caller::Caller;
 use super::standing;
@@ -15,10 +15,14 @@ use crate::shard::{Address, Table, cluster_node_id};
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 
+/// Among the fields of a node.
+const FLAGS_PLACE: usize = 4;
+
 pub(super) fn run(caller: &Caller, command: &SentinelCommand) -> Result<Reply, ReplyError> {
     if caller.port.kind.is_cluster() {
         return Err(ReplyError::err("SENTINEL is answered on the plain port"));
     }
+    caller.port.is_sentinel.store(true, Relaxed);
     let shared = caller.router.shared();
     let cut_off = || ReplyError::new("NOQUORUM", "this node reaches no majority: ask another one");
     let Some(routing) = shared.routing() else {
@@ -52,7 +56,7 @@ pub(super) fn run(caller: &Caller, command: &SentinelCommand) -> Result<Reply, R
         SentinelCommand::Sentinels(name) => {
             known(name)?;
             let described = |node| nodes.described(node, nodes.id(node), "sentinel", Vec::new());
-            Reply::Array(nodes.but(shared.node).map(described).collect())
+            Reply::Array(nodes.but(shared.node).map(described).map(Reply::Map).collect())
         }
         SentinelCommand::CkQuorum(name) => {
             known(name).and(master)?;
@@ -62,6 +66,30 @@ pub(super) fn run(caller: &Caller, command: &SentinelCommand) -> Result<Reply, R
             ))
         }
     })
+}
+
+/// Whether the connection ends in place of an answer. Who asks the way takes an error for final (redis-rb, Predis), or
+/// nil (Predis); after a closed connection all ask the next node.
+pub(super) fn hangs_up(caller: &Caller, command: &SentinelCommand) -> bool {
+    matches!(command, SentinelCommand::GetMasterAddr(_) | SentinelCommand::Replicas(_))
+        && !caller.port.kind.is_cluster()
+        && !serves(&caller.router.shared())
+}
+
+/// Whether the connection ends behind this error. Its client may have been sent here by this node, and asks anew only
+/// when it has to connect anew.
+pub(super) fn sends_away(caller: &Caller, error: &ReplyError) -> bool {
+    matches!(&*error.code, "UNKNOWN" | "CLUSTERDOWN")
+        && caller.port.is_sentinel.load(Relaxed)
+        && !serves(&caller.router.shared())
+}
+
+/// Whether this node is in touch with the keys.
+fn serves(shared: &Shared) -> bool {
+    let Some(routing) = shared.routing() else { return false };
+    let reaches = |group: GroupId| standing::reaches(shared, group);
+    (reaches(GroupId::CONFIG) || routing.table().needed_groups().into_iter().all(reaches))
+        && standing::knows_users(shared)
 }
 
 /// The nodes that live and do not stop, as this one sees them.
@@ -94,14 +122,7 @@ struct Nodes<'a> {
 
 impl Nodes<'_> {
     fn master(&self, shared: &Shared) -> Option<NodeId> {
-        let reaches = |group: GroupId| standing::reaches(shared, group);
-        let serves =
-            reaches(GroupId::CONFIG) || self.table.needed_groups().into_iter().all(reaches);
-        self.fit
-            .get(&shared.node)
-            .or(self.fit.first())
-            .copied()
-            .filter(|_| serves && standing::knows_users(shared))
+        self.fit.get(&shared.node).or(self.fit.first()).copied().filter(|_| serves(shared))
     }
 
     fn but(&self, one: NodeId) -> impl Iterator<Item = NodeId> {
@@ -127,7 +148,7 @@ impl Nodes<'_> {
             ("num-other-sentinels", others.to_string()),
             ("quorum", majority(others + 1).to_string()),
         ];
-        self.described(node, name.into(), "master", more)
+        Reply::Map(self.described(node, name.into(), "master", more))
     }
 
     fn as_replica(&self, node: NodeId, master: NodeId) -> Reply {
@@ -138,7 +159,12 @@ impl Nodes<'_> {
             ("master-host", host),
             ("master-port", port),
         ];
-        self.described(node, self.address(node).join(":"), "slave", more)
+        let name = self.table.nodes.get(&node).map(|info| info.redis.clone()).unwrap_or_default();
+        let mut fields = self.described(node, name, "slave", more);
+        // Predis takes this place for the flags, and fails where ROLE says `master`: so it reads from its master.
+        // Those who go by names read from any node.
+        fields.insert(FLAGS_PLACE, (Reply::text("role-as-replica"), Reply::text("disconnected")));
+        Reply::Map(fields)
     }
 
     /// The first five fields stand in a Sentinel's order: Predis reads them by place.
@@ -148,7 +174,7 @@ impl Nodes<'_> {
         name: String,
         role: &str,
         more: Vec<(&str, String)>,
-    ) -> Reply {
+    ) -> Vec<(Reply, Reply)> {
         let [host, port] = self.address(node);
         let flags = if self.fit.contains(&node) {
             role.into()
@@ -162,12 +188,7 @@ impl Nodes<'_> {
             ("runid", self.id(node)),
             ("flags", flags),
         ];
-        Reply::Map(
-            first
-                .into_iter()
-                .chain(more)
-                .map(|(name, value)| (Reply::text(name), Reply::text(value)))
-                .collect(),
-        )
+        let fields = first.into_iter().chain(more);
+        fields.map(|(name, value)| (Reply::text(name), Reply::text(value))).collect()
     }
 }

@@ -277,7 +277,12 @@ fn place_of(
 ) -> Result<Option<usize>, Error> {
     let mut trouble = None;
     for (place, certificate) in certificates.iter().enumerate() {
-        match CertifiedKey::new(vec![certificate.clone()], key.clone()).keys_match() {
+        let matches = match Facts::of_version_1(certificate) {
+            Some(facts) if key.public_key().as_ref() == Some(&facts.key) => Ok(()),
+            Some(_) => continue,
+            None => CertifiedKey::new(vec![certificate.clone()], key.clone()).keys_match(),
+        };
+        match matches {
             Ok(()) => return Ok(Some(place)),
             Err(Error::InconsistentKeys(_)) => {}
             // Those behind the first are for others to read.

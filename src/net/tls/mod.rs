@@ -5,6 +5,7 @@
 //! The handshake proves "signed by our authority"; the role is checked after it, against what the hello
 //! claims.
 
+mod clients;
 mod config;
 mod credentials;
 mod facts;

@@ -1,10 +1,10 @@
 //! TLS for the Redis ports: whatever certificate the operator has, TLS 1.2 and 1.3, and client
 //! certificates if an authority for them is given.
 
-use super::config::verifier_error;
+use super::clients::Clients;
 use super::credentials::Credentials;
 use super::provider::provider;
-use rustls::server::WebPkiClientVerifier;
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::version::{TLS12, TLS13};
 use rustls::{Error, ServerConfig};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -50,11 +50,11 @@ fn acceptor(credentials: &Credentials) -> Result<TlsAcceptor, Error> {
     let builder = if credentials.authorities.is_empty() {
         builder.with_no_client_auth()
     } else {
-        let verifier =
-            WebPkiClientVerifier::builder_with_provider(credentials.roots(), provider()).build();
-        builder.with_client_cert_verifier(verifier.map_err(verifier_error)?)
+        builder.with_client_cert_verifier(Arc::new(Clients::new(credentials)?))
     };
-    let config =
-        builder.with_single_cert(credentials.chain.clone(), credentials.key.clone_key())?;
+    // That they belong together is known; rustls could not tell it of X.509 version 1.
+    let key = provider().key_provider.load_private_key(credentials.key.clone_key())?;
+    let shown = SingleCertAndKey::from(CertifiedKey::new(credentials.chain.clone(), key));
+    let config = builder.with_cert_resolver(Arc::new(shown));
     Ok(TlsAcceptor::from(Arc::new(config)))
 }

@@ -4,7 +4,7 @@ use super::{Batch, Connection, Inlet, Pending};
 use crate::actors::cycles;
 use crate::actors::redis::output::Output;
 use crate::actors::redis::turn::Few;
-use crate::actors::redis::{keyspace, server};
+use crate::actors::redis::{keyspace, sentinel, server};
 use crate::actors::rounds::Round;
 use crate::kv::parse::{
     ConnectionCommand, Parsed, Resolved, ServerCommand, parse_at_port, resolve,
@@ -180,6 +180,12 @@ impl Connection {
                 self.flush(batch, output).await?;
                 self.caller.port.shutdown();
                 // As in Redis, the client is told nothing and sees the connection close.
+                self.closing = true;
+                return Ok(unanswered(batch));
+            }
+            Ok(Parsed::Server(ServerCommand::Sentinel(command)))
+                if sentinel::hangs_up(&self.caller, &command) =>
+            {
                 self.closing = true;
                 return Ok(unanswered(batch));
             }

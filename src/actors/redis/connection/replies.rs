@@ -3,6 +3,7 @@
 use super::{Batch, Connection, Pending};
 use crate::actors::redis::denials::Context;
 use crate::actors::redis::output::Output;
+use crate::actors::redis::sentinel;
 use crate::actors::redis::slowlog::{self, Slow};
 use crate::actors::redis::turn::Turn;
 use crate::actors::redis::values::value_bytes;
@@ -89,6 +90,9 @@ impl Connection {
                 continue;
             }
             self.count_errors(&pending, &reply);
+            if let Reply::Error(error) = &reply {
+                self.closing |= sentinel::sends_away(&self.caller, error);
+            }
             let bytes = value_bytes(&reply, pending.is(Name::MGet));
             largest = largest.max(bytes);
             if !pending.is_queued {

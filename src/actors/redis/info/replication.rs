@@ -1,5 +1,6 @@
-//! ROLE and INFO's section `replication`. A plain port is a master, and the other nodes are its replicas, as
-//! SENTINEL says; a cluster port is what CLUSTER NODES says. There is no stream of bytes, so all offsets are 0.
+//! ROLE and INFO's section `replication`. A cluster port is what CLUSTER NODES says. A plain port is a master without
+//! replicas: clients follow those that INFO names (nchan does), and would find more masters. There is no stream of
+//! bytes, so all offsets are 0.
 
 use super::sections::Lines;
 use crate::actors::redis::caller::Caller;
@@ -7,7 +8,7 @@ use crate::actors::redis::cluster;
 use crate::actors::shared::Shared;
 use crate::ids::NodeId;
 use crate::kv::Reply;
-use crate::shard::{Address, Endpoint, cluster_node_id};
+use crate::shard::Endpoint;
 use std::sync::atomic::Ordering::Relaxed;
 
 enum Role {
@@ -21,8 +22,7 @@ impl Role {
     fn of(caller: &Caller) -> Self {
         let shared = caller.router.shared();
         if !caller.port.kind.is_cluster() {
-            let peers = shared.peers.connected().into_iter();
-            return Self::Master(peers.filter_map(|peer| plain_port(&shared, peer)).collect());
+            return Self::Master(Vec::new());
         }
         let shards = cluster::view(&caller.router).map(|view| view.shards()).unwrap_or_default();
         let mut led = shards.iter().filter(|shard| !shard.ranges.is_empty());
@@ -36,17 +36,6 @@ impl Role {
             master => Self::Slave(master),
         }
     }
-}
-
-fn plain_port(shared: &Shared, node: NodeId) -> Option<Endpoint> {
-    let routing = shared.routing()?;
-    let Address { host, port } = Address::parse(&routing.table().nodes.get(&node)?.redis).ok()?;
-    Some(Endpoint {
-        node,
-        id: cluster_node_id(routing.table().cluster, node),
-        host: host.into(),
-        port,
-    })
 }
 
 /// ROLE.
