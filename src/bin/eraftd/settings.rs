@@ -10,7 +10,7 @@ use eraft::limits;
 use eraft::net::tls::Role;
 use eraft::shard::Address;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv6Addr, SocketAddr};
 use std::time::Duration;
 
 /// Above the plain port by this much is the cluster port, unless another is given.
@@ -249,6 +249,18 @@ fn own_entry(cluster: &Cluster, node: u32) -> Result<&HostPort, Trouble> {
     Ok(own)
 }
 
+/// The host in `--advertise`, without brackets.
+fn advertised(text: &str) -> Result<String, Trouble> {
+    let host = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
+    let without_zone = host.split_once('%').map_or(host, |(address, _)| address);
+    if host.contains(':') && without_zone.parse::<Ipv6Addr>().is_err() {
+        return Err(Trouble::new(format!(
+            "--advertise {text}: give a host alone; each port keeps its number"
+        )));
+    }
+    Ok(host.to_owned())
+}
+
 /// How others reach a port of this node.
 fn announced(
     flag: &str,
@@ -258,7 +270,7 @@ fn announced(
     advertise: Option<&str>,
 ) -> Result<String, Trouble> {
     let text = match (advertise, own) {
-        (Some(host), _) => HostPort { host: host.to_owned(), port: asked.port }.to_string(),
+        (Some(host), _) => HostPort { host: advertised(host)?, port: asked.port }.to_string(),
         // The founders' list says how this one is reached, also through a mapped port.
         (None, Some(own)) if flag == "--quic" => own.to_string(),
         (None, Some(own)) if address.ip().is_unspecified() => {
@@ -346,8 +358,13 @@ mod tests {
         };
         let settings = check(everywhere.clone()).unwrap();
         assert_eq!(settings.announce[..3], ["two:7000", "two:6379", "two:7379"]);
-        let settings = check(Config { advertise: Some("me".into()), ..everywhere }).unwrap();
-        assert_eq!(settings.announce, ["me:6379", "me:6379", "me:7379", "me:8080"]);
+        let as_host =
+            |host: &str| check(Config { advertise: Some(host.into()), ..everywhere.clone() });
+        assert_eq!(as_host("me").unwrap().announce, ["me:6379", "me:6379", "me:7379", "me:8080"]);
+        for host in ["::1", "[::1]"] {
+            assert_eq!(as_host(host).unwrap().announce[0], "[::1]:6379");
+        }
+        assert!(["me:6379", "[::1]:6379"].into_iter().all(|host| as_host(host).is_err()));
     }
 
     #[test]
