@@ -20,7 +20,7 @@ use serde::de::DeserializeOwned;
 
 /// The version of the entries of a feature level, and of later ones up to the next line. All replicas know that level,
 /// and carry commands out as it says.
-const VERSIONS: [(u8, u32); 14] = [
+const VERSIONS: [(u8, u32); 15] = [
     (2, 1),
     (3, 4),
     (4, 5),
@@ -35,6 +35,7 @@ const VERSIONS: [(u8, u32); 14] = [
     (13, 15),
     (14, 16),
     (15, 17),
+    (16, 19),
 ];
 const NEWEST: u8 = VERSIONS[VERSIONS.len() - 1].0;
 const COMMAND: u8 = 0;

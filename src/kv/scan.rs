@@ -13,12 +13,13 @@
 //! Must always hold: the cursor of an answer is larger than the one that was asked with, so every scan
 //! ends; and a key that is there during the whole scan is behind exactly one of its cursors.
 //!
-//! *Redis clients* get cursors that are shorter: some keep them as floating-point numbers, which are whole
-//! only below 2^53. Such a cursor names a place a little before the true one, so some keys may come twice,
-//! as they may in Redis.
+//! *Redis clients* get cursors that are shorter, also from HSCAN and its kin: some keep them as floating-point
+//! numbers, which Lua 5.1 and PHP write with 14 digits. So the last bits are left out, and a page ends where the
+//! others change. A mark tells such a cursor from those of earlier feature levels, which are still understood.
 //!
 //! ```text
-//! bucket, 14 bits │ hash, its first 30 bits │ MARK, 9 bits
+//! SCAN    bucket, 14 bits │ hash, its first 30 bits │ mark, 2 bits
+//! HSCAN                     hash, its first 32 bits │ mark, 14 bits
 //! ```
 
 use super::hash::HASH_BITS;
@@ -31,13 +32,71 @@ pub const PAGE_KEYS_MAX: usize = 10_000;
 /// Bytes of keys after which a page ends early.
 pub const PAGE_BYTES_MAX: usize = 1024 * 1024;
 
-/// Larger whole numbers are not all floating-point numbers.
-const TOLD_MAX: u64 = 1 << 53;
-/// The last bits of a cursor that a Redis client is not told.
-const UNTOLD_BITS: u32 = 18;
-/// Tells such a cursor from one of an earlier release, which ends so by chance once in 512 times.
-const MARK: u64 = 0b1_0110_1011;
-const MARK_BITS: u32 = 9;
+/// From this feature level on cursors are below 10^14.
+const SHORT_LEVEL: u32 = 19;
+
+/// How cursors are told to Redis clients.
+#[derive(Clone, Copy, Debug)]
+pub struct Form {
+    /// The last bits of a cursor that are left out.
+    untold_bits: u32,
+    /// What stands there instead, and its bits.
+    mark: (u64, u32),
+    /// What is told has no more bits.
+    bits: u32,
+    /// What a number means that has not this form.
+    earlier: Option<&'static Form>,
+}
+
+impl Form {
+    const WHOLE: Self = Self { untold_bits: 0, mark: (0, 0), bits: 63, earlier: None };
+    const FLOAT: Self = Self { untold_bits: 18, mark: (0b1_0110_1011, 9), bits: 53, earlier: None };
+    const KEYS: Self =
+        Self { untold_bits: 18, mark: (0b10, 2), bits: 46, earlier: Some(&Self::FLOAT) };
+    /// A whole cursor looks like one of these once in 65,536 times.
+    const ELEMENTS: Self = Self { untold_bits: 16, mark: (0x2b6d, 14), bits: 46, earlier: None };
+
+    /// That of SCAN at a feature level.
+    #[must_use]
+    pub fn of_keys(level: u32) -> Self {
+        if level >= SHORT_LEVEL { Self::KEYS } else { Self::FLOAT }
+    }
+
+    /// That of HSCAN and its kin, whose cursor is a hash.
+    #[must_use]
+    pub fn of_elements(level: u32) -> Self {
+        if level >= SHORT_LEVEL { Self::ELEMENTS } else { Self::WHOLE }
+    }
+
+    /// That by which the pages of SCAN end.
+    #[must_use]
+    pub fn of_pages(level: u32) -> Self {
+        if level >= SHORT_LEVEL { Self::KEYS } else { Self::WHOLE }
+    }
+
+    /// What a client is told of this cursor: larger for a larger one, or the same.
+    #[must_use]
+    pub fn told(self, cursor: u64) -> u64 {
+        let (mark, mark_bits) = self.mark;
+        if cursor == 0 { 0 } else { ((cursor >> self.untold_bits) << mark_bits) | mark }
+    }
+
+    /// The cursor that a client was told, or one a little before it.
+    #[must_use]
+    pub fn meant(self, told: u64) -> u64 {
+        let (mark, mark_bits) = self.mark;
+        if told >> self.bits == 0 && told % (1 << mark_bits) == mark {
+            return (told >> mark_bits) << self.untold_bits;
+        }
+        self.earlier.map_or(told, |earlier| earlier.meant(told))
+    }
+
+    /// Whether a page may end between these hashes; there is none before its first.
+    #[must_use]
+    pub fn tells_apart(self, before: Option<u64>, hash: u64) -> bool {
+        before.is_none_or(|before| (before ^ hash) >> self.untold_bits != 0)
+    }
+}
 
 /// The cursor at this hash of this bucket. Of bucket 0 and hash 0 it is the start.
 #[must_use]
@@ -51,20 +110,6 @@ pub fn cursor(bucket: Bucket, hash: u64) -> u64 {
 pub fn split(cursor: u64) -> (Bucket, u64) {
     let bucket = u16::try_from(cursor >> HASH_BITS).expect("16 bits are left");
     (Bucket(bucket), cursor & hash_mask())
-}
-
-/// What a Redis client is told of this cursor: below 2^53, and larger for a larger cursor, or the same.
-#[must_use]
-pub fn told(cursor: u64) -> u64 {
-    if cursor == 0 { 0 } else { ((cursor >> UNTOLD_BITS) << MARK_BITS) | MARK }
-}
-
-/// The cursor that a Redis client was told. One without a mark was told by a node of an earlier release,
-/// which told all of it.
-#[must_use]
-pub fn meant(told: u64) -> u64 {
-    let is_marked = told < TOLD_MAX && told % (1 << MARK_BITS) == MARK;
-    if is_marked { (told >> MARK_BITS) << UNTOLD_BITS } else { told }
 }
 
 fn hash_mask() -> u64 {
@@ -98,24 +143,27 @@ mod tests {
             assert!(i64::try_from(packed).is_ok(), "some clients keep it signed");
         }
         assert!(cursor(Bucket(1), 0) > cursor(Bucket(0), hash_mask()));
-        assert_eq!((told(0), meant(0)), (0, 0));
         assert_eq!(split(u64::MAX).0, Bucket(u16::MAX));
     }
 
     proptest! {
         #[test]
-        fn clients_are_told_whole_numbers_that_leave_no_key_out(
+        fn clients_are_told_short_numbers_that_leave_no_key_out(
             bucket in 0..BUCKETS, hash in 0..=hash_mask(), more in 0..1_u64 << 40,
         ) {
             let place = cursor(Bucket(bucket), hash);
-            let number = told(place);
-            prop_assert!(number < TOLD_MAX && (number as f64) as u64 == number);
-            prop_assert!(place == 0 || number > 0, "0 is the end");
-            let back = meant(number);
-            prop_assert!(back <= place && place - back < 1 << UNTOLD_BITS);
-            prop_assert!(told(place + more) >= number);
+            for (form, place) in [(Form::KEYS, place), (Form::ELEMENTS, hash)] {
+                let number = form.told(place);
+                prop_assert!(number < 10_u64.pow(14));
+                prop_assert_eq!((place == 0, form.meant(0)), (number == 0, 0), "0 is the end");
+                let back = form.meant(number);
+                prop_assert!(back <= place && !form.tells_apart(Some(back), place));
+                prop_assert!(form.told(place + more) >= number);
+            }
             // Of a scan that was begun before an upgrade.
-            prop_assert!(place % 512 == MARK || meant(place) == place);
+            let earlier = Form::FLOAT.told(place);
+            prop_assert_eq!(Form::KEYS.meant(earlier), place >> 18 << 18);
+            prop_assert!(place % 512 == 0b1_0110_1011 || bucket == 0 || Form::KEYS.meant(place) == place);
         }
     }
 }

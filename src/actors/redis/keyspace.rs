@@ -8,11 +8,11 @@ use super::standing;
 use crate::actors::router::{Mode, Target, trouble_reply};
 use crate::ids::GroupId;
 use crate::kv::parse::Split;
-use crate::kv::scan::{meant, pattern_in, told};
+use crate::kv::scan::{Form, pattern_in};
 use crate::kv::{ClusterWide, Command, Reply, ReplyError, ScanPage, ScriptCommand};
 use crate::limits;
 use crate::net::message::{Ask, Outcome, Work};
-use crate::shard::{Bounds, BucketRange, Table};
+use crate::shard::{Bounds, BucketRange, LEVEL_NEWEST, Table};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -47,9 +47,11 @@ pub(super) async fn run(caller: &Caller, command: ClusterWide) -> Reply {
         ClusterWide::Keys { pattern } => keys(caller, pattern).await,
         ClusterWide::Scan { cursor, count, pattern, kind } => {
             let pattern = pattern_in(caller.database, pattern);
-            let wanted = ScanPage { cursor: meant(cursor), until: 0, count, pattern, kind };
+            let wanted =
+                ScanPage { cursor: known_form().meant(cursor), until: 0, count, pattern, kind };
             step(caller, wanted).await.map(|(next, keys)| {
-                Reply::Array(vec![Reply::text(told(next).to_string()), Reply::Array(keys)])
+                let next = Form::of_keys(caller.router.level()).told(next);
+                Reply::Array(vec![Reply::text(next.to_string()), Reply::Array(keys)])
             })
         }
     };
@@ -292,13 +294,19 @@ async fn step(caller: &Caller, mut wanted: ScanPage) -> Result<(u64, Vec<Reply>)
         ranges += usize::from(page.is_last);
         wanted.count = count.saturating_sub(u32::try_from(found.len()).unwrap_or(u32::MAX));
         let is_done = !page.is_last || wanted.count == 0 || ranges >= RANGES_PER_STEP;
-        // The client is told less than the whole cursor, and must get on all the same.
-        if page.next == 0 || (is_done && meant(told(page.next)) > begun) {
+        // The client is told less than the whole cursor, and must get on all the same: earlier releases end a page
+        // anywhere.
+        if page.next == 0 || (is_done && known_form().tells_apart(Some(begun), page.next)) {
             return Ok((page.next, found));
         }
         wanted.cursor = page.next;
         wanted.count = wanted.count.max(1);
     }
+}
+
+/// Another node may have heard of a new feature level before this one.
+fn known_form() -> Form {
+    Form::of_keys(LEVEL_NEWEST)
 }
 
 /// Some keys of one range of buckets.

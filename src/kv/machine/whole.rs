@@ -14,7 +14,7 @@ use crate::kv::command::ScanPage;
 use crate::kv::glob;
 use crate::kv::migration::Ranges;
 use crate::kv::reply::{Reply, ReplyError};
-use crate::kv::scan::{PAGE_BYTES_MAX, PAGE_KEYS_MAX, cursor, meant, pattern_in, split, told};
+use crate::kv::scan::{Form, PAGE_BYTES_MAX, PAGE_KEYS_MAX, cursor, pattern_in, split};
 use crate::kv::whole::ClusterWide;
 use crate::limits::BUCKETS;
 use crate::rows::Rows;
@@ -65,8 +65,10 @@ impl Machine {
             ClusterWide::DbSize => self.db_size(database),
             ClusterWide::RandomKey => self.random_key(rows, database, random),
             ClusterWide::Scan { cursor, count, pattern, kind } => {
-                let (next, keys) = page(meant(*cursor), *count, pattern.clone(), kind.clone())?;
-                Ok(Reply::Array(vec![Reply::text(told(next).to_string()), Reply::Array(keys)]))
+                let form = Form::of_keys(self.budget.level());
+                let (next, keys) =
+                    page(form.meant(*cursor), *count, pattern.clone(), kind.clone())?;
+                Ok(Reply::Array(vec![Reply::text(form.told(next).to_string()), Reply::Array(keys)]))
             }
             ClusterWide::Keys { pattern } => {
                 let (mut found, mut next, mut bytes) = (Vec::new(), 0, 0);
@@ -130,7 +132,7 @@ impl Machine {
         let (mut from, mut from_hash) = split(page.cursor);
         let mut keys = Vec::new();
         let (mut looks, mut bytes) = (0, 0);
-        let start = from;
+        let (start, form) = (from, Form::of_pages(self.budget.level()));
         loop {
             let found = self.buckets.next_filled(from, page.until);
             let next = found.and_then(Result::ok).map_or(BUCKETS, |(bucket, _)| bucket.0);
@@ -157,7 +159,7 @@ impl Machine {
             let (mut before, mut next) = (None, None);
             self.walk(rows, (bucket, state), from_hash, |hash, key, live| {
                 let full = looks >= count || bytes >= PAGE_BYTES_MAX;
-                if full && before != Some(hash) {
+                if full && form.tells_apart(before, hash) {
                     next = Some(hash);
                     return ControlFlow::Break(());
                 }

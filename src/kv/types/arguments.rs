@@ -6,6 +6,7 @@ use crate::kv::flow::Shape;
 use crate::kv::hash::HASH_BITS;
 use crate::kv::keys::{Collection, Gathered, Ground, Keys, Kind};
 use crate::kv::reply::{Reply, ReplyError};
+use crate::kv::scan::Form;
 use crate::kv::tree::{Element, Reader};
 use crate::kv::{glob, number};
 use bytes::Bytes;
@@ -180,7 +181,7 @@ impl Scan {
     }
 
     /// The next elements of a tree that is ordered by hash, and where to go on. The cursor is the hash of the
-    /// next one, so elements of one hash go together.
+    /// next one, so elements go together that it does not tell apart.
     pub(super) fn step(
         &self,
         ground: &dyn Ground,
@@ -188,16 +189,18 @@ impl Scan {
         show: &dyn Fn(&Element<'_>) -> Vec<Reply>,
     ) -> Result<Reply, Fault> {
         let (mut found, mut next, mut looks) = (Gathered::new(ground), 0, 0);
+        let form = Form::of_elements(ground.level());
+        let cursor = form.meant(self.cursor);
         if let Some(elements) = elements
-            && self.cursor < 1 << HASH_BITS
+            && cursor < 1 << HASH_BITS
         {
-            let from = elements.rank(&self.cursor.to_be_bytes()[8 - HASH_BYTES..])?.0;
+            let from = elements.rank(&cursor.to_be_bytes()[8 - HASH_BYTES..])?.0;
             let mut last = None;
             elements.walk(from, false, &mut |element| {
                 let hash = element.key.get(..HASH_BYTES).unwrap_or_default();
                 let hash = hash.iter().fold(0, |hash, byte| (hash << 8) | u64::from(*byte));
-                if looks >= self.count && last != Some(hash) {
-                    next = hash;
+                if looks >= self.count && form.tells_apart(last, hash) {
+                    next = form.told(hash);
                     return false;
                 }
                 (last, looks) = (Some(hash), looks + 1);

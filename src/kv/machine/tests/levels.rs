@@ -373,3 +373,30 @@ fn scores_are_added_from_the_smallest_set_on() {
     });
     assert_eq!(sums, [Reply::Integer(0), Reply::Integer(1)]);
 }
+
+#[test]
+fn a_loose_trim_leaves_few_large_entries() {
+    for (level, bytes, left) in [(18, 1_000, 99), (19, 1_000, 11), (19, 10, 99)] {
+        let (mut replica, value) = (Replica::new(), "v".repeat(bytes));
+        for id in 1..100 {
+            replica.run_at(level, &words(&format!("XADD s MAXLEN ~ 10 {id}-1 f {value}")));
+        }
+        assert_eq!(replica.read(&words("XLEN s")), Reply::Integer(left));
+    }
+}
+
+#[test]
+fn a_group_does_not_lag_by_what_was_trimmed_before_it() {
+    let lag = parsed(&["EVAL", "return redis.call('xinfo','groups','s')[1][12]", "0"]);
+    for (level, lags) in [(18, [4, 1]), (19, [3, 0])] {
+        let mut replica = Replica::new();
+        (1..=10).for_each(|id| _ = replica.run(words(&format!("XADD s {id}-1 f v"))));
+        replica.run(words("XGROUP CREATE s g 0"));
+        replica.run(words("XREADGROUP GROUP g c COUNT 6 STREAMS s >"));
+        let found = ["XTRIM s MAXLEN 3", "XREADGROUP GROUP g c STREAMS s >"].map(|line| {
+            replica.run_at(level, &words(line));
+            replica.run_at(level, &lag)
+        });
+        assert_eq!(found, lags.map(Reply::Integer));
+    }
+}

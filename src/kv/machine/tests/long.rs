@@ -4,6 +4,7 @@ use super::{Dice, Replica, b, words};
 use crate::kv::flow::{Hearer, Shape, Told};
 use crate::kv::spec::{COMMANDS, flag};
 use crate::kv::{Command, Reply, Words};
+use crate::shard::LEVEL_NEWEST;
 use crate::time::UnixMillis;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
@@ -163,7 +164,9 @@ fn reads() -> impl Iterator<Item = &'static str> {
 fn every_read_is_told_as_it_is_answered() {
     let (mut replica, mut tried) = (filled(), BTreeSet::new());
     for line in reads() {
-        for level in [10, 11] {
+        // Cursors have had other forms.
+        let levels: &[u32] = if line.contains("SCAN ") { &[LEVEL_NEWEST] } else { &[10, 11] };
+        for &level in levels {
             let answered = replica.run_at(level, &Command::Words(words_of(line)));
             assert!(replica.told(line) == answered, "{line} at level {level}");
         }

@@ -1,4 +1,4 @@
-use super::{Replica, b, bulk, del, set, set_for};
+use super::{Replica, b, bulk, del, parsed, set, set_for};
 use crate::ids::Bucket;
 use crate::kv::scan::{cursor, split};
 use crate::kv::{Command, Redirect, Reply, ScanPage};
@@ -191,4 +191,22 @@ fn a_random_key_is_one_of_all_and_any_of_them() {
     replica.run(Command::Flush);
     replica.run(set("one", "v"));
     assert_eq!(replica.read(&Command::RandomKey { random: u64::MAX }), bulk("one"));
+}
+
+#[test]
+fn a_cursor_may_be_a_number_of_lua_and_gets_on_among_keys_whose_hashes_begin_alike() {
+    let mut replica = Replica::new();
+    let mut run = |level, text: &str| replica.run_at(level, &parsed(&["EVAL", text, "0"]));
+    run(19, "for i = 1, 100000 do redis.call('set', '{t}' .. i, 1) end");
+    run(19, "for i = 1, 3000 do redis.call('sadd', '{t}', i) end");
+    for (command, all) in [("'scan'", 100_001), ("'sscan', '{t}'", 3_000)] {
+        let counts = format!(
+            "local at, found = 0, 0 repeat \
+                 local page = redis.call({command}, tostring(at), 'count', 1) \
+                 at, found = tonumber(page[1]), found + #page[2] \
+             until at == 0 return found"
+        );
+        assert_eq!(run(19, &counts), Reply::Integer(all));
+        assert!(matches!(run(18, &counts), Reply::Error(error) if error.text.contains("cursor")));
+    }
 }

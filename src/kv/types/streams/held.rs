@@ -8,8 +8,12 @@ use crate::kv::reply::Reply;
 use crate::kv::tree::{put_text, text};
 use bytes::Bytes;
 
-/// A trim that may leave some entries takes out so many at a time, as Redis does with its settings of old.
+/// A trim that may leave some entries takes out so many at a time, or so many bytes: Redis' defaults of
+/// `stream-node-max-entries` and `stream-node-max-bytes`.
 pub(super) const BLOCK: u64 = 100;
+const BLOCK_BYTES: u64 = 4096;
+/// From this feature level on the bytes count, and a group knows what a trim took before it came to it.
+pub(super) const TRIMS_LEVEL: u32 = 19;
 
 /// See the module's first lines.
 pub(super) struct Stream<'a> {
@@ -169,7 +173,8 @@ impl<'a> Stream<'a> {
         let count = match trim.about.map(|most| surplus.min(most)) {
             Some(some) if some < length => {
                 let gone = self.held.history().added.saturating_sub(length);
-                ((gone + some) / BLOCK * BLOCK).saturating_sub(gone)
+                let block = self.block();
+                ((gone + some) / block * block).saturating_sub(gone)
             }
             Some(all) => all,
             None => surplus,
@@ -178,6 +183,16 @@ impl<'a> Stream<'a> {
             self.held.writer(self.ground).erase(0, count)?;
         }
         Ok(count)
+    }
+
+    /// Entries of a block, by their average size without ids. What groups hold counts too: then less is left over.
+    fn block(&self) -> u64 {
+        if self.ground.level() < TRIMS_LEVEL {
+            return BLOCK;
+        }
+        let each =
+            (self.held.bytes() / self.held.len().max(1)).saturating_sub(size_of::<Id>() as u64);
+        (BLOCK_BYTES / each.max(1)).clamp(1, BLOCK)
     }
 }
 

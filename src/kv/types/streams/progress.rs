@@ -2,7 +2,7 @@
 //! can count.
 
 use super::groups::Group;
-use super::held::Stream;
+use super::held::{Stream, TRIMS_LEVEL};
 use super::id::Id;
 use crate::kv::answer::Fault;
 
@@ -14,6 +14,7 @@ pub(super) struct Course {
     last: Id,
     deleted: Id,
     added: u64,
+    sees_trims: bool,
 }
 
 impl Course {
@@ -25,6 +26,7 @@ impl Course {
             last: history.last,
             deleted: history.deleted,
             added: history.added,
+            sees_trims: stream.ground.level() >= TRIMS_LEVEL,
         })
     }
 
@@ -46,9 +48,16 @@ impl Course {
         }
     }
 
+    /// A group's own count, unless entries have gone that it had not come to: it would lag by those for ever.
+    fn read(&self, group: Group) -> Option<u64> {
+        let is_before = self.length == 0 || group.last < self.first;
+        let is_overtaken = |read| is_before && read < self.added.saturating_sub(self.length);
+        group.read.filter(|read| !(self.sees_trims && is_overtaken(*read)))
+    }
+
     /// The group gets an entry behind its last one.
     pub(super) fn advance(&self, group: &mut Group, id: Id) {
-        group.read = match group.read {
+        group.read = match self.read(*group) {
             Some(read) if !self.has_gaps(id) => Some(read + 1),
             read if self.added == 0 => read,
             _ => self.count(id),
@@ -58,7 +67,7 @@ impl Course {
 
     /// Entries that the group has not got yet, if that can be told.
     pub(super) fn lag(&self, group: Group) -> Option<i64> {
-        let read = match group.read {
+        let read = match self.read(group) {
             _ if self.added == 0 => return Some(0),
             Some(read) if !self.has_gaps(group.last) => read,
             _ => self.count(group.last)?,
