@@ -1,4 +1,5 @@
-//! Whose certificate a Redis port accepts: what webpki does, and two kinds that it refuses and Redis takes.
+//! Whose certificate a Redis port accepts: what webpki does, and two kinds that it refuses and that recipes for Redis
+//! make. Like webpki, it believes an authority whatever its own certificate says of its use and its life.
 //!
 //! - An authority's own, as where one self-signed certificate serves for everything. Who has that key could issue
 //!   any other.
