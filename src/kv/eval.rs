@@ -13,13 +13,16 @@ pub const SCRIPT_BYTES_MAX: usize = 1024 * 1024;
 const WIDE_LEVEL: u32 = 10;
 /// The first with [`Grammar::Exact`].
 const EXACT_LEVEL: u32 = 14;
+/// The first with [`Grammar::Full`].
+const FULL_LEVEL: u32 = 19;
 
 /// By which the entries of a feature level read scripts.
 pub(in crate::kv) fn grammar_of(level: u32) -> Grammar {
     match level {
         ..WIDE_LEVEL => Grammar::Narrow,
         WIDE_LEVEL..EXACT_LEVEL => Grammar::Wide,
-        EXACT_LEVEL.. => Grammar::Exact,
+        EXACT_LEVEL..FULL_LEVEL => Grammar::Exact,
+        FULL_LEVEL.. => Grammar::Full,
     }
 }
 

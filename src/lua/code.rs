@@ -76,6 +76,7 @@ pub(super) enum Op {
     TailCall(Register, u8),
     Return(Register, u8),
     Rest(Register, u8),
+    RestLength(Register),
     Function(Register, u16),
     /// Checks start, end and step of a loop.
     PrepareFor(Register, u32),

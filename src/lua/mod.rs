@@ -13,7 +13,7 @@
 //! | `value`, `number`, `meter` | values, numbers as text, what a script uses |
 //! | `library` | what scripts find: `string`, `table`, `cjson`, … |
 //!
-//! What differs from Lua 5.1: there are no coroutines, no `getfenv` and no `arg`; `pairs` goes in the order in which
+//! What differs from Lua 5.1: there are no coroutines and no `getfenv`; `pairs` goes in the order in which
 //! fields came.
 
 mod code;
@@ -63,7 +63,7 @@ impl Script {
     /// # Errors
     /// When it is none.
     pub fn new(text: &[u8]) -> Result<Self, Wrong> {
-        Self::by(Grammar::Exact, text)
+        Self::by(Grammar::Full, text)
     }
 
     /// The same by this grammar.

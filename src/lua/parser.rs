@@ -22,8 +22,10 @@ pub enum Grammar {
     /// Each has it to itself. What both take means the same.
     Wide,
     /// As in Lua, CR ends a line, `0xE-1` is a difference, and `n + f()` sees what `f` has done to `n`.
-    #[default]
     Exact,
+    /// As in Lua 5.1, a function with `...` has a variable `arg`.
+    #[default]
+    Full,
 }
 
 struct Scope {
@@ -31,6 +33,8 @@ struct Scope {
     /// Variables that can be seen, the innermost last.
     seen: Vec<Local>,
     loops: usize,
+    /// Its body has `...`.
+    uses_rest: bool,
 }
 
 struct Parser<'a> {
@@ -51,7 +55,7 @@ struct Parser<'a> {
 
 /// Reads a script; what is wrong with it comes with the line.
 pub(super) fn parse(text: &[u8], grammar: Grammar) -> Result<FunctionBody, (u32, String)> {
-    if grammar != Grammar::Exact || !text.contains(&b'\r') {
+    if grammar < Grammar::Exact || !text.contains(&b'\r') {
         return parse_lines(text, grammar);
     }
     // What earlier releases have taken stays a script, such as one with a bare CR in quotes.
@@ -62,7 +66,7 @@ pub(super) fn parse(text: &[u8], grammar: Grammar) -> Result<FunctionBody, (u32,
 /// The same where only LF ends a line.
 fn parse_lines(text: &[u8], grammar: Grammar) -> Result<FunctionBody, (u32, String)> {
     let mut parser = Parser {
-        lexer: Lexer::new(text, grammar == Grammar::Exact),
+        lexer: Lexer::new(text, grammar >= Grammar::Exact),
         grammar,
         token: Token::End,
         ahead: None,

@@ -14,6 +14,8 @@ pub(super) enum Expression {
     Text(Bytes),
     /// `...`
     Rest,
+    /// How many values that stands for.
+    RestLength,
     Function(Box<FunctionBody>),
     Local(Local),
     /// A variable of a function around this one.
@@ -86,6 +88,8 @@ pub(super) struct Variable {
     pub(super) name: Bytes,
     /// A function inside uses it.
     pub(super) is_shared: bool,
+    /// Anything does.
+    pub(super) is_used: bool,
 }
 
 /// Where a function finds a variable of those around it.

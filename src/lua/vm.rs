@@ -32,7 +32,7 @@ pub trait Host {
 
     /// By which `load` and `loadstring` read.
     fn grammar(&self) -> Grammar {
-        Grammar::Exact
+        Grammar::Full
     }
 
     /// Whether the script finds none of Lua's variables, and fails on a field that a library lacks.
@@ -339,6 +339,7 @@ impl<'h> Vm<'h> {
                         self.leave(first, count)?;
                         continue 'frame;
                     }
+                    Op::RestLength(to) => register!(to) = self.rest_length(),
                     Op::Rest(to, wanted) => self.rest(base + usize::from(to), wanted)?,
                     Op::Function(to, number) => {
                         register!(to) = self.closure(&code, base, usize::from(number))?;

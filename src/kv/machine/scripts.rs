@@ -39,14 +39,14 @@ struct Known {
     place: u64,
     was_used: bool,
     text: Bytes,
-    /// Read when it first runs here: by the earlier grammar, and by the present one.
-    prepared: [OnceLock<Result<Prepared, ReplyError>>; 2],
+    /// Read when it first runs here: by each grammar.
+    prepared: [OnceLock<Result<Prepared, ReplyError>>; Grammar::Full as usize + 1],
 }
 
 impl Known {
     fn prepared(&self, level: u32) -> Result<Prepared, ReplyError> {
         let grammar = grammar_of_stored(level);
-        let prepared = &self.prepared[usize::from(grammar == Grammar::Exact)];
+        let prepared = &self.prepared[grammar as usize];
         prepared.get_or_init(|| Prepared::new(&self.text, grammar)).clone()
     }
 }

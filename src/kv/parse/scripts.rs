@@ -54,7 +54,7 @@ fn script(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
     let name = found.subcommand.map_or("", |subcommand| subcommand.name);
     let command = match (name, &arguments[arguments.len().min(2)..]) {
         ("load", [text]) => {
-            Prepared::new(text, Grammar::Exact)?;
+            Prepared::new(text, Grammar::Full)?;
             ScriptCommand::Load(text.clone())
         }
         ("exists", names) => {

@@ -59,7 +59,7 @@ fn name_of(line: &str) -> Result<Bytes, String> {
 /// Refuses a library that asks for more than [`BARE_REDIS`] while it loads; all other faults are left
 /// to [`load`]. That one shows it all of Lua, and must go on so: logs and rows hold such libraries.
 pub(in crate::kv) fn check(text: &[u8]) -> Result<(), ReplyError> {
-    let Ok((_, script)) = compile(text, Grammar::Exact) else { return Ok(()) };
+    let Ok((_, script)) = compile(text, Grammar::Full) else { return Ok(()) };
     let mut loading = Loading { is_bare: true, ..Loading::default() };
     let limits = Limits { steps: CHECK_STEPS + text.len() as u64, ..LOAD_LIMITS };
     let run = Run { name: FUNCTION_SOURCE, lists: &[], seed: 0, limits };
@@ -158,7 +158,7 @@ mod tests {
         assert!(
             load(
                 &text,
-                &compile(&text, Grammar::Exact).unwrap().1,
+                &compile(&text, Grammar::Full).unwrap().1,
                 crate::shard::LEVEL_NEWEST,
                 &Effort::default()
             )

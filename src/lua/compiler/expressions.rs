@@ -96,7 +96,7 @@ impl Compiler<'_> {
             |value: &_| matches!(value, Nil | Bool(_) | Number(_) | Text(_) | Local(_) | Outer(_));
         if let Local(local) = value
             && self.body.locals[*local].is_shared
-            && self.grammar == Grammar::Exact
+            && self.grammar >= Grammar::Exact
             && !behind.into_iter().all(is_plain)
         {
             self.emit(Op::GetShared(register, self.registers[*local]));
@@ -149,6 +149,9 @@ impl Compiler<'_> {
             Expression::Text(text) => {
                 let text = self.text(text);
                 self.emit(Op::Constant(to, text));
+            }
+            Expression::RestLength => {
+                self.emit(Op::RestLength(to));
             }
             Expression::Rest => {
                 self.emit(Op::Rest(to, 1));

@@ -1,9 +1,9 @@
 //! The grammar of expressions.
 
-use super::Parser;
+use super::{Grammar, Parser};
 use crate::lua::code::{Arithmetic, Comparison};
 use crate::lua::lexer::{Answer, Token};
-use crate::lua::tree::{Call, Expression, FunctionBody, Item};
+use crate::lua::tree::{Call, Expression, FunctionBody, Item, Statement};
 use bytes::Bytes;
 
 /// How tight operators bind what stands left and right of them.
@@ -89,6 +89,7 @@ impl Parser<'_> {
                 if !self.scope().body.takes_more {
                     return self.wrong("cannot use '...' outside a vararg function");
                 }
+                self.scope().uses_rest = true;
                 Expression::Rest
             }
             Token::Sign("{") => return self.table(),
@@ -228,11 +229,26 @@ impl Parser<'_> {
         let parameters =
             names.into_iter().map(|name| self.declare(name)).collect::<Answer<Vec<_>>>()?;
         self.show(&parameters);
-        let block = self.block()?;
+        let has_arg = self.scope().body.takes_more && self.grammar >= Grammar::Full;
+        let arg = has_arg.then(|| self.declare(Bytes::from_static(b"arg"))).transpose()?;
+        self.show(arg.as_slice());
+        let mut block = self.block()?;
+        if let Some(arg) = arg.filter(|arg| self.scope().body.locals[*arg].is_used) {
+            block.insert(0, Statement::Local(vec![arg], vec![self.value_of_arg(line)]));
+        }
         self.expect_end("end", "function", line)?;
         self.rise()?;
         let body = self.close();
         Ok(FunctionBody { parameters, block, ..body })
+    }
+
+    /// The further arguments and their number `n`, unless the body takes them by `...` (`LUA_COMPAT_VARARG`).
+    fn value_of_arg(&mut self, line: u32) -> Expression {
+        if self.scope().uses_rest {
+            return Expression::Nil;
+        }
+        let count = Item::Field(Expression::Text(Bytes::from_static(b"n")), Expression::RestLength);
+        Expression::Table(vec![count, Item::Element(Expression::Rest)], line)
     }
 }
 

@@ -12,7 +12,7 @@ const OUTER_MAX: usize = 60;
 impl Parser<'_> {
     pub(super) fn open(&mut self, takes_more: bool) {
         let body = FunctionBody { takes_more, line: self.line, ..FunctionBody::default() };
-        self.scopes.push(Scope { body, seen: Vec::new(), loops: 0 });
+        self.scopes.push(Scope { body, seen: Vec::new(), loops: 0, uses_rest: false });
     }
 
     pub(super) fn close(&mut self) -> FunctionBody {
@@ -30,7 +30,7 @@ impl Parser<'_> {
         if scope.seen.len() >= LOCALS_MAX {
             return Err(format!("too many local variables (limit is {LOCALS_MAX})"));
         }
-        scope.body.locals.push(Variable { name, is_shared: false });
+        scope.body.locals.push(Variable { name, is_shared: false, is_used: false });
         Ok(scope.body.locals.len() - 1)
     }
 
@@ -56,6 +56,7 @@ impl Parser<'_> {
         let Some(&home) = self.named.get(&name).and_then(|homes| homes.last()) else {
             return Ok(Expression::Global(name, self.last_line));
         };
+        self.scopes[home.0].body.locals[home.1].is_used = true;
         Ok(match self.place(&name, home, self.scopes.len() - 1)? {
             Place::Local(local) => Expression::Local(local),
             Place::Outer(number) => Expression::Outer(number),

@@ -200,6 +200,10 @@ impl Vm<'_> {
         self.resize(self.top().max(self.open))
     }
 
+    pub(super) fn rest_length(&self) -> Value {
+        Value::Number(self.frames.last().expect("it runs").rest.values.len() as f64)
+    }
+
     pub(super) fn rest(&mut self, at: usize, wanted: u8) -> Result<(), Trouble> {
         let rest = self.frames.last().expect("it runs").rest.values.clone();
         self.moves(rest.len())?;

@@ -400,3 +400,11 @@ fn a_group_does_not_lag_by_what_was_trimmed_before_it() {
         assert_eq!(found, lags.map(Reply::Integer));
     }
 }
+
+#[test]
+fn a_function_with_dots_has_arg() {
+    let mut replica = Replica::new();
+    let script = parsed(&["EVAL", "return (function(...) return arg.n end)(1, nil)", "0"]);
+    assert!(error(&replica.run_at(18, &script)).contains("nonexistent global variable 'arg'"));
+    assert_eq!(replica.run_at(19, &script), Reply::Integer(2));
+}
