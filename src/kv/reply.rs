@@ -155,6 +155,12 @@ impl ReplyError {
         matches!(self.code.as_str(), "TRYAGAIN" | "UNKNOWN")
     }
 
+    /// Whether the cluster did not answer in time, so that another connection may fare better.
+    #[must_use]
+    pub fn is_unanswered(&self) -> bool {
+        matches!(self.code.as_str(), "UNKNOWN" | "CLUSTERDOWN")
+    }
+
     /// The key holds a value of another type.
     #[must_use]
     pub fn wrong_type() -> Self {

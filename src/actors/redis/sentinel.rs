@@ -79,7 +79,7 @@ pub(super) fn hangs_up(caller: &Caller, command: &SentinelCommand) -> bool {
 /// Whether the connection ends behind this error. Its client may have been sent here by this node, and asks anew only
 /// when it has to connect anew.
 pub(super) fn sends_away(caller: &Caller, error: &ReplyError) -> bool {
-    matches!(&*error.code, "UNKNOWN" | "CLUSTERDOWN")
+    error.is_unanswered()
         && caller.port.is_sentinel.load(Relaxed)
         && !serves(&caller.router.shared())
 }

@@ -138,7 +138,7 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> io::Result<Reply> {
         let Reply::Error(error) = &reply else { return Ok(reply) };
-        if self.caller.mode() == Mode::Here || !["UNKNOWN", "CLUSTERDOWN"].contains(&&*error.code) {
+        if self.caller.mode() == Mode::Here || !error.is_unanswered() {
             return Ok(reply);
         }
         tallies::refused(&error.code);
