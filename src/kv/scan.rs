@@ -49,7 +49,10 @@ pub struct Form {
 }
 
 impl Form {
+    /// All of it.
     const WHOLE: Self = Self { untold_bits: 0, mark: (0, 0), bits: 63, earlier: None };
+    /// Of SCAN at earlier levels: floating-point numbers are whole below 2^53. A whole cursor, as the first
+    /// release told it, has this mark once in 512 times.
     const FLOAT: Self = Self { untold_bits: 18, mark: (0b1_0110_1011, 9), bits: 53, earlier: None };
     const KEYS: Self =
         Self { untold_bits: 18, mark: (0b10, 2), bits: 46, earlier: Some(&Self::FLOAT) };
@@ -68,7 +71,7 @@ impl Form {
         if level >= SHORT_LEVEL { Self::ELEMENTS } else { Self::WHOLE }
     }
 
-    /// That by which the pages of SCAN end.
+    /// That by which the pages of SCAN end: at earlier levels between any two hashes, so keys may come twice.
     #[must_use]
     pub fn of_pages(level: u32) -> Self {
         if level >= SHORT_LEVEL { Self::KEYS } else { Self::WHOLE }
@@ -152,18 +155,26 @@ mod tests {
             bucket in 0..BUCKETS, hash in 0..=hash_mask(), more in 0..1_u64 << 40,
         ) {
             let place = cursor(Bucket(bucket), hash);
-            for (form, place) in [(Form::KEYS, place), (Form::ELEMENTS, hash)] {
+            for (form, place, limit, step) in [
+                (Form::KEYS, place, 10_u64.pow(14), 1 << 18),
+                (Form::ELEMENTS, hash, 10_u64.pow(14), 1 << 16),
+                (Form::FLOAT, place, 1 << 53, 1 << 18),
+            ] {
                 let number = form.told(place);
-                prop_assert!(number < 10_u64.pow(14));
+                prop_assert!(number < limit && (number as f64) as u64 == number);
                 prop_assert_eq!((place == 0, form.meant(0)), (number == 0, 0), "0 is the end");
                 let back = form.meant(number);
-                prop_assert!(back <= place && !form.tells_apart(Some(back), place));
+                prop_assert!(back <= place && place - back < step);
+                prop_assert!(!form.tells_apart(Some(back), place));
                 prop_assert!(form.told(place + more) >= number);
             }
             // Of a scan that was begun before an upgrade.
             let earlier = Form::FLOAT.told(place);
             prop_assert_eq!(Form::KEYS.meant(earlier), place >> 18 << 18);
-            prop_assert!(place % 512 == 0b1_0110_1011 || bucket == 0 || Form::KEYS.meant(place) == place);
+            let looks_marked = place % 512 == 0b1_0110_1011;
+            prop_assert!(looks_marked || Form::FLOAT.meant(place) == place);
+            let looks_short = place < 1 << 46 && place % 4 == 0b10;
+            prop_assert!(looks_marked || looks_short || Form::KEYS.meant(place) == place);
         }
     }
 }

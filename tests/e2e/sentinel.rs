@@ -24,6 +24,8 @@ fn a_node_names_itself_while_it_serves_and_tells_who_has_died() {
     let replicas = client.line("SENTINEL SLAVES shop");
     let as_predis_reads_flags = replicas.items()[0].items()[9].text();
     assert_eq!(as_predis_reads_flags, "disconnected");
+    // Who follows the replicas of INFO would find more masters.
+    says(&mut client, "INFO replication", "connected_slaves:0");
     let id = cluster.client(3).line("SENTINEL MYID").text();
     says(&mut client, "SENTINEL SENTINELS shop", &id);
     listener.line("SUBSCRIBE +switch-master");
