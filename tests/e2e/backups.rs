@@ -2,11 +2,16 @@
 //! promised since, and counts for nothing until the others have let it in anew; all of them
 //! together are the cluster as it was.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::net::TcpStream;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant};
+
+use eraft::age::{Age, Reach};
+use eraft::codec;
+use eraft::ids::{BootId, Incarnation, NodeId};
 
 use crate::cluster::Cluster;
 use crate::membership::{everything_is_there, votes_again, write};
@@ -14,6 +19,7 @@ use crate::newcomer::ran;
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::resp::Client;
+use crate::talk::until;
 
 const LIMIT: Duration = Duration::from_secs(60);
 /// More lines of errors than a node has to say about an old disk, for three groups.
@@ -63,7 +69,8 @@ fn an_old_folder_does_not_make_a_majority_with_a_node_that_was_away() {
     while begun.elapsed() < Duration::from_secs(5) {
         let written = Client::connect_with(&cluster.plain(2), Duration::from_secs(2))
             .and_then(|mut client| client.try_command(&[b"SET", b"w:never", b"x"]));
-        assert!(!written.is_ok_and(|reply| reply.is_ok()), "an old disk was counted");
+        let is_written = written.is_ok_and(|reply| reply.is_ok());
+        assert!(!is_written, "an old disk was counted\n{}", cluster.node_logs());
     }
     cluster.revive(1);
     votes_again(&cluster, 3);
@@ -117,16 +124,33 @@ fn a_whole_cluster_goes_on_from_one_backup() {
     }
 }
 
-/// Copies the data of a node while it is stopped. It is up again then, and has everything.
-fn copy_of(cluster: &mut Cluster, node: u16) -> std::path::PathBuf {
+/// Copies the data of a node while it is stopped. It is up again then and has everything, and the others
+/// have written down that it went on: who is killed before that cannot tell the copy from the disk.
+fn copy_of(cluster: &mut Cluster, node: u16) -> PathBuf {
     cluster.wait_until_whole(LIMIT);
     cluster.kill(node);
-    let data = cluster.folder.join(format!("node-{node}")).join("data");
+    let data = data_of(cluster, node);
     copy_folder(&data, &data.with_extension("copy"));
     cluster.revive(node);
     cluster.wait_for_status("it answers", LIMIT, |status| status.alive(node));
     cluster.wait_until_whole(LIMIT);
+    for other in (1..=NODES).filter(|other| *other != node) {
+        until("the new process is remembered", || remembers(cluster, other, node).then_some(()));
+    }
     data
+}
+
+fn data_of(cluster: &Cluster, node: u16) -> PathBuf {
+    cluster.folder.join(format!("node-{node}")).join("data")
+}
+
+/// Whether the witness' disk knows of the node's newest process.
+fn remembers(cluster: &Cluster, witness: u16, node: u16) -> bool {
+    let read = |node, name| fs::read(data_of(cluster, node).join(name)).unwrap_or_default();
+    let boots: Vec<(BootId, Reach)> = codec::decode(&read(node, "boots")).expect("it has started");
+    let (newest, _) = boots.last().expect("it has started");
+    codec::decode::<BTreeMap<(NodeId, Incarnation), Age>>(&read(witness, "ages"))
+        .is_ok_and(|ages| ages.values().any(|age| age.boot == *newest))
 }
 
 fn put_back(data: &Path) {
