@@ -264,9 +264,12 @@ impl Shared {
         }
     }
 
-    /// A replica was started.
-    pub fn add_replica(&self, group: GroupId, replica: Replica) {
-        self.groups.write().expect("no panic while held").insert(group, replica);
+    /// Starts a replica, which runs on another thread. Nobody lists the replicas meanwhile: who tells them all that the
+    /// disk is old must not miss one that has looked into the log.
+    pub fn add_replica(&self, group: GroupId, start: impl FnOnce() -> Replica) {
+        let mut groups = self.groups.write().expect("no panic while held");
+        groups.insert(group, start());
+        drop(groups);
         self.revision.fetch_add(1, Ordering::Release);
     }
 

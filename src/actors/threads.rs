@@ -74,33 +74,42 @@ impl LogHandle {
             .await?
     }
 
-    /// What the log knows of a group's life here, and the disk by which the replica is known if that is not
-    /// the node's.
-    ///
-    /// # Errors
-    /// When the thread has stopped.
-    pub async fn standing(
-        &self,
-        group: GroupId,
-    ) -> Result<(Standing, Option<Incarnation>), String> {
-        self.call(move |log| log.standing(group)).await
-    }
-
-    /// Records a newborn replica, and the disk by which it is known if that is not the node's; synced.
+    /// What the log knew of a group's life here, and the disk by which the replica is known if that is not
+    /// the node's. If that was nothing, it is born with these founders, synced. In one step: a disk that is found
+    /// old in between would have a founder that nobody doubts.
     ///
     /// # Errors
     /// When it cannot be written, or the thread has stopped.
-    pub async fn born(
+    pub async fn find_or_found(
         &self,
         group: GroupId,
         generation: Generation,
         founders: Membership,
-        identity: Option<Incarnation>,
+    ) -> Result<(Standing, Option<Incarnation>), String> {
+        self.call(move |log| {
+            let (standing, identity) = log.standing(group);
+            if standing == Standing::Unknown {
+                let born = LogWrite { op: Some(LogOp::Born(founders)), ..empty(group, generation) };
+                log.write(&[born]).map_err(|error| error.to_string())?;
+            }
+            Ok((standing, identity))
+        })
+        .await?
+    }
+
+    /// Records a replica that is born without members where another has died, and the disk by which it is known;
+    /// synced.
+    ///
+    /// # Errors
+    /// When it cannot be written, or the thread has stopped.
+    pub async fn born_again(
+        &self,
+        group: GroupId,
+        generation: Generation,
+        identity: Incarnation,
     ) -> Result<(), String> {
-        let ops = [Some(LogOp::Born(founders)), identity.map(LogOp::Identity)];
-        let ops = ops.into_iter().flatten();
-        let write = |op| LogWrite { op: Some(op), ..empty(group, generation) };
-        self.write(ops.map(write).collect()).await
+        let ops = [LogOp::Born(Membership::default()), LogOp::Identity(identity)];
+        self.write(ops.map(|op| LogWrite { op: Some(op), ..empty(group, generation) }).into()).await
     }
 
     /// Records that the replica is no more, synced.

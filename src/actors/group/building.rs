@@ -83,22 +83,17 @@ impl From<String> for BuildError {
 /// that it takes no part until its group has let it in.
 async fn live(seed: &GroupSeed, generation: Generation) -> Result<Option<Incarnation>, BuildError> {
     let group = seed.group;
-    match seed.log.standing(group).await? {
-        (wal::Standing::Alive, identity) => Ok(identity),
+    match seed.log.find_or_found(group, generation, seed.founders.clone()).await? {
+        (wal::Standing::Alive | wal::Standing::Unknown, identity) => Ok(identity),
         (wal::Standing::Damaged, identity) => {
             Err(BuildError::Forgotten(identity.unwrap_or(seed.disk)))
-        }
-        (wal::Standing::Unknown, _) => {
-            seed.log.born(group, generation, seed.founders.clone(), None).await?;
-            Ok(None)
         }
         (wal::Standing::Dead, _) => {
             seed.apply.reset(group, RowGeneration(0)).await?;
             let random = getrandom::u64().map_err(|error| error.to_string())?;
-            let identity = Some(Incarnation(random.max(1)));
-            let nobody = raft::Membership::default();
-            seed.log.born(group, generation, nobody, identity).await?;
-            Ok(identity)
+            let identity = Incarnation(random.max(1));
+            seed.log.born_again(group, generation, identity).await?;
+            Ok(Some(identity))
         }
     }
 }

@@ -193,8 +193,9 @@ impl Host {
             board: board.clone(),
             observer,
         };
-        let addr = GroupActor::start_on(self.arbiter(group), seed);
-        self.shared.add_replica(group, Replica { addr: addr.recipient(), board });
+        let arbiter = self.arbiter(group);
+        let start = || Replica { addr: GroupActor::start_on(arbiter, seed).recipient(), board };
+        self.shared.add_replica(group, start);
         Arc::make_mut(&mut lock(&self.began)).insert(group);
         Ok(())
     }
