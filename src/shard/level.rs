@@ -25,7 +25,7 @@
 //! | 16 | entries of version 14; an entry removes as many keys that are due as it sets deadlines, and a tick more than others; XPENDING looks up names only if it needs them |
 //! | 17 | entries of version 15; a script that removes many keys may run for longer; the order in which ZUNION and ZINTER add; `PeerMessage::Leads`; `Command::ServedSizes` |
 //! | 18 | `Record::NoRoom`: scripts run on a disk that is nearly full |
-//! | 19 | entries of version 16; cursors of SCAN, HSCAN and their kin below 10^14; [`Grammar::Full`](crate::lua::Grammar::Full); `~` trims large entries of streams; the lag of a group that a trim has overtaken |
+//! | 19 | entries of version 16; cursors of SCAN, HSCAN and their kin below 10^14; [`Grammar::Full`](crate::lua::Grammar::Full); `~` trims large entries of streams; the lag of a group that a trim has overtaken; small hashes with the order of their fields in the row; few integers are sorted; both come in one step of a scan |
 
 /// The newest level that this program knows.
 pub const LEVEL_NEWEST: u32 = 19;

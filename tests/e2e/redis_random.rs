@@ -166,11 +166,15 @@ const COMMANDS: &[&str] = &[
 ];
 /// Their replies have no order.
 const UNORDERED: [&str; 7] = ["HGETALL", "HKEYS", "HVALS", "SMEMBERS", "SINTER", "SUNION", "SDIFF"];
+/// But small hashes have one: this tells them as they are, and of others that they are not small.
+const SMALL_HASH: &str = "if redis.call('type', KEYS[1]).ok == 'hash' then \
+    return redis.call('object', 'encoding', KEYS[1]) == 'listpack' and redis.call('hgetall', KEYS[1]) end";
+const KEYS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
 fn word(kind: &str, chance: &mut Chance) -> String {
     let odd = chance.permille(10);
     match kind {
-        "K" => chance.pick(&["a", "b", "c", "d", "e", "f"]).to_owned(),
+        "K" => chance.pick(&KEYS).to_owned(),
         // All its members have one score, as ranges of names need it.
         "X" => "names".to_owned(),
         "H" => chance.pick(&["counted", "too"]).to_owned(),
@@ -248,6 +252,7 @@ fn random_commands_are_answered_alike() {
     for _ in 0..scale::pick(20_000, 100) {
         let mut commands = vec![vec!["FLUSHALL".to_owned()]];
         commands.extend((0..BATCH).map(|_| command(&mut chance)));
+        commands.extend(KEYS.map(|key| ["EVAL", SMALL_HASH, "1", key].map(str::to_owned).into()));
         let bytes: Vec<u8> = commands
             .iter()
             .flat_map(|words| request(&words.iter().map(String::as_bytes).collect::<Vec<_>>()))

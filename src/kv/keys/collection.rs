@@ -14,10 +14,12 @@
 //!
 //! Between the bytes and the first tree of a stream or a text stands its [`History`].
 //! A hash with [fields that expire](super::Fields) has a kind of its own, and there the first deadline.
+//! A small hash has the highest bit of its kind set, and behind its first tree its [`Order`]: a u16 LE for each field.
 //!
 //! All trees of a key share its id and the numbers of their nodes. While the roots are the only nodes, the
 //! id is 0.
 
+use super::order::{ORDER_LEVEL, Order};
 use crate::kv::answer::Fault;
 use crate::kv::tree::{Nodes, Reader, Tree, Trunk, Writer, number, put_number};
 use crate::time::UnixMillis;
@@ -25,6 +27,8 @@ use bytes::Bytes;
 
 /// The first byte of a hash with fields that expire.
 const EXPIRING_HASH: u8 = 7;
+/// In the first byte of a hash that has an order.
+const ORDERED: u8 = 0x80;
 
 /// What a key holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,10 +53,11 @@ impl Kind {
     ];
 
     fn of_byte(byte: u8) -> Option<Self> {
-        if byte == EXPIRING_HASH {
-            return Some(Self::Hash);
-        }
-        Self::ALL.iter().find(|(known, ..)| *known == byte).map(|(_, kind, _)| *kind)
+        let kind = match byte & !ORDERED {
+            EXPIRING_HASH => Self::Hash,
+            plain => Self::ALL.iter().find(|(known, ..)| *known == plain)?.1,
+        };
+        (byte & ORDERED == 0 || kind == Self::Hash).then_some(kind)
     }
 
     /// What TYPE answers.
@@ -79,7 +84,7 @@ impl Head {
         let kind = Kind::of_byte(*value.first()?)?;
         let (id, _next) = (number(value, &mut at)?, number(value, &mut at)?);
         let bytes = number(value, &mut at)?;
-        let first_expiry = if value[0] == EXPIRING_HASH {
+        let first_expiry = if value[0] & !ORDERED == EXPIRING_HASH {
             Some(UnixMillis(number(value, &mut at)?))
         } else {
             None
@@ -97,6 +102,8 @@ pub(in crate::kv) struct Collection {
     /// Of a sorted set, the scores by member, unless the main tree has one node; of a stream its groups;
     /// of a hash the deadlines of fields.
     index: Option<Tree>,
+    /// Of a hash that has always been small. It changes only together with the main tree.
+    pub(super) order: Option<Order>,
     /// Of a stream.
     history: History,
     /// Of a hash, when the first field expires.
@@ -144,6 +151,7 @@ impl Collection {
             trunk: Trunk::default(),
             main: Tree::default(),
             index: None,
+            order: None,
             history: History::default(),
             first_expiry: None,
             is_head_changed: false,
@@ -156,7 +164,7 @@ impl Collection {
         let kind = Kind::of_byte(*value.first()?)?;
         let mut next = || number(value, &mut at);
         let trunk = Trunk::new(next()?, next()?, next()?);
-        let first_expiry = if value[0] == EXPIRING_HASH {
+        let first_expiry = if value[0] & !ORDERED == EXPIRING_HASH {
             Some(UnixMillis(number(value, &mut at)?))
         } else {
             None
@@ -166,14 +174,28 @@ impl Collection {
             _ => History::default(),
         };
         let main = Tree::read(value, &mut at)?;
+        let order = match value[0] & ORDERED {
+            0 => None,
+            _ => Some(Order::read(value, &mut at, main.len())?),
+        };
         let index = if at < value.len() { Some(Tree::read(value, &mut at)?) } else { None };
-        Some(Self { kind, trunk, main, index, history, first_expiry, is_head_changed: false })
+        Some(Self {
+            kind,
+            trunk,
+            main,
+            index,
+            order,
+            history,
+            first_expiry,
+            is_head_changed: false,
+        })
     }
 
     /// The value of its key's row, which begins with what is there already.
     pub(in crate::kv) fn write(&self, row: &mut Vec<u8>) {
         let (byte, ..) = Kind::ALL.iter().find(|(_, kind, _)| *kind == self.kind).expect("all");
-        row.push(if self.first_expiry.is_some() { EXPIRING_HASH } else { *byte });
+        let byte = if self.first_expiry.is_some() { EXPIRING_HASH } else { *byte };
+        row.push(if self.order.is_some() { byte | ORDERED } else { byte });
         self.trunk.write(row);
         if let Some(first) = self.first_expiry {
             put_number(first.0, row);
@@ -182,6 +204,9 @@ impl Collection {
             self.history.write(row);
         }
         self.main.write(row);
+        if let Some(order) = &self.order {
+            order.write(row);
+        }
         if let Some(index) = &self.index {
             index.write(row);
         }
@@ -192,8 +217,9 @@ impl Collection {
     }
 
     /// What OBJECT ENCODING answers: how Redis would hold as many elements, about.
-    pub(in crate::kv) fn encoding(&self) -> &'static str {
-        match (self.kind, self.is_lone()) {
+    pub(in crate::kv) fn encoding(&self, level: u32) -> &'static str {
+        let is_by_order = self.kind == Kind::Hash && level >= ORDER_LEVEL;
+        match (self.kind, if is_by_order { self.order.is_some() } else { self.is_lone() }) {
             (Kind::Stream, _) => "stream",
             (Kind::Text, _) => "raw",
             (Kind::List, false) => "quicklist",
@@ -240,7 +266,7 @@ impl Collection {
     /// Bytes that [`Collection::write`] appends, about.
     pub(in crate::kv) fn row_bytes(&self) -> usize {
         let index = self.index.as_ref().map_or(0, Tree::root_bytes);
-        self.main.root_bytes() + index + 96
+        self.main.root_bytes() + index + self.order.as_ref().map_or(0, Order::bytes) + 96
     }
 
     /// Whether all of it is in its key's row.

@@ -9,6 +9,7 @@
 //! A field whose time has come is hidden at once, and removed by the sweep, some at a time.
 
 use super::collection::Collection;
+use super::order::{ORDER_LEVEL, Order};
 use crate::kv::answer::{DamagedRow, Fault};
 use crate::kv::tree::{Element, Nodes};
 use crate::time::UnixMillis;
@@ -42,26 +43,44 @@ impl Fields<'_> {
         each: &mut dyn FnMut(Element<'_>) -> bool,
     ) -> Result<(), Fault> {
         let mut is_expired = Ok(false);
-        self.held.reader(self.nodes).walk(0, false, &mut |element| {
+        self.walk_stored(&mut |element| {
             is_expired = self.is_expired(element.key);
             is_expired.as_ref().is_ok_and(|is_expired| *is_expired || each(element))
         })?;
         is_expired.map(drop)
     }
 
+    /// The same with those that are hidden.
+    pub(in crate::kv) fn walk_stored(
+        &self,
+        each: &mut dyn FnMut(Element<'_>) -> bool,
+    ) -> Result<(), Fault> {
+        let fields = self.held.reader(self.nodes);
+        match &self.held.order {
+            Some(order) => fields.walk_by(order.places(), each),
+            None => fields.walk(0, false, each),
+        }
+    }
+
+    /// Whether it is small, and its fields are gone through in the order in which they came.
+    pub(in crate::kv) fn is_ordered(&self) -> bool {
+        self.held.order.is_some()
+    }
+
     /// Gives a field a value that does not expire; whether it had one.
     pub(in crate::kv) fn set(&mut self, key: &[u8], value: &[u8]) -> Result<bool, Fault> {
         let was_expired = self.is_expired(key)?;
         self.set_deadline(key, None)?;
-        Ok(self.held.writer(self.nodes).set(key, value)? && !was_expired)
+        self.put(key, value, was_expired)
     }
 
     /// Gives a field a value; a deadline that is still to come stays.
     pub(in crate::kv) fn update(&mut self, key: &[u8], value: &[u8]) -> Result<(), Fault> {
-        if self.is_expired(key)? {
+        let was_expired = self.is_expired(key)?;
+        if was_expired {
             self.set_deadline(key, None)?;
         }
-        self.held.writer(self.nodes).set(key, value).map(drop)
+        self.put(key, value, was_expired).map(drop)
     }
 
     /// Whether it was there.
@@ -70,7 +89,7 @@ impl Fields<'_> {
             return Ok(false);
         }
         self.set_deadline(key, None)?;
-        self.held.writer(self.nodes).remove(key)
+        self.take_out(key)
     }
 
     pub(in crate::kv) fn deadline(&self, key: &[u8]) -> Result<Option<UnixMillis>, Fault> {
@@ -122,9 +141,49 @@ impl Fields<'_> {
             deadlines.remove(&by_field(key))?;
         }
         for key in &keys {
-            self.held.writer(self.nodes).remove(key)?;
+            self.take_out(key)?;
         }
         self.settle().map(|()| count)
+    }
+
+    /// Stores a field, whatever its deadline; whether it was there. One that was hidden comes anew.
+    pub(in crate::kv) fn put(
+        &mut self,
+        key: &[u8],
+        value: &[u8],
+        was_hidden: bool,
+    ) -> Result<bool, Fault> {
+        if self.held.len() == 0 && self.nodes.level() >= ORDER_LEVEL {
+            self.held.order = Some(Order::default());
+        }
+        if was_hidden && self.is_ordered() {
+            self.take_out(key)?;
+        }
+        let was_stored = self.held.writer(self.nodes).set(key, value)?;
+        if !Order::holds(self.held.len(), key, value) {
+            self.held.order = None;
+        } else if !was_stored {
+            self.reorder(key, Order::came)?;
+        }
+        Ok(was_stored && !was_hidden)
+    }
+
+    /// Whether it was stored.
+    fn take_out(&mut self, key: &[u8]) -> Result<bool, Fault> {
+        let was_stored = self.held.writer(self.nodes).remove(key)?;
+        if was_stored {
+            self.reorder(key, Order::went)?;
+        }
+        Ok(was_stored)
+    }
+
+    /// Tells the order, if there is one, of the place where this field is or was.
+    fn reorder(&mut self, key: &[u8], tell: fn(&mut Order, u16)) -> Result<(), Fault> {
+        let Some(mut order) = self.held.order.take() else { return Ok(()) };
+        let (place, _) = self.held.reader(self.nodes).rank(key)?;
+        tell(&mut order, u16::try_from(place).map_err(|_| DamagedRow("hashes"))?);
+        self.held.order = Some(order);
+        Ok(())
     }
 
     fn count_expired(&self) -> Result<u64, Fault> {

@@ -6,6 +6,7 @@ mod collection;
 mod fields;
 mod gathered;
 mod ground;
+mod order;
 mod text;
 
 use crate::kv::answer::{Answer, DamagedRow, Fault};
@@ -18,6 +19,7 @@ pub(in crate::kv) use collection::{Collection, Head, Kind};
 pub(in crate::kv) use fields::Fields;
 pub(in crate::kv) use gathered::{Gathered, Heap};
 pub(in crate::kv) use ground::Ground;
+pub(in crate::kv) use order::ORDER_LEVEL;
 pub(in crate::kv) use text::{Text, WHOLE_BYTES_MAX, length_of, overwrite};
 
 /// Carries a command out: its words, the name first.

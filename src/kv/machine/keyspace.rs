@@ -157,7 +157,7 @@ impl Machine {
         // the place of these errors.
         let untracked = |text| Err(ReplyError::err(text).into());
         match what {
-            Describe::Encoding => Ok(Reply::text(encoding(&held)?)),
+            Describe::Encoding => Ok(Reply::text(encoding(&held, self.budget.level())?)),
             Describe::Memory => {
                 let bytes = (row_overhead(held.deadline) + key.len()) as u64 + held.bytes()?;
                 Ok(Reply::Integer(i64::try_from(bytes).unwrap_or(i64::MAX)))
@@ -175,9 +175,9 @@ impl Machine {
     }
 }
 
-fn encoding(held: &Held) -> Result<&'static str, DamagedRow> {
+fn encoding(held: &Held, level: u32) -> Result<&'static str, DamagedRow> {
     Ok(match held.collection()? {
-        Some(collection) => collection.encoding(),
+        Some(collection) => collection.encoding(level),
         None if number::integer(&held.value).is_some() => "int",
         None if held.value.len() <= EMBSTR_BYTES_MAX => "embstr",
         None => "raw",

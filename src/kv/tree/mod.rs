@@ -155,7 +155,40 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// The same below a node. `from`: none of it has been passed. Whether to go on.
+    /// Goes through the elements at these places until `each` answers `false`. All nodes are in memory meanwhile.
+    pub(in crate::kv) fn walk_by(
+        self,
+        places: &[u16],
+        each: &mut dyn FnMut(Element<'_>) -> bool,
+    ) -> Result<(), Fault> {
+        let mut leaves = Vec::new();
+        self.gather_leaves(self.tree.root.look(), &mut leaves)?;
+        let mut elements = Vec::with_capacity(places.len());
+        for page in &leaves {
+            self.nodes.effort().spend(Cost::Look(page.len()));
+            let element = |Cell { key, value, .. }| Element { page, key, value };
+            elements.extend(cells(page, BEGIN).map(element));
+        }
+        self.nodes.effort().spend(Cost::Elements(elements.len()));
+        for place in places {
+            if !each(*elements.get(usize::from(*place)).ok_or(DamagedRow("collections"))?) {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    fn gather_leaves(self, page: Seen<'a>, leaves: &mut Vec<Seen<'a>>) -> Result<(), Fault> {
+        if page.first() == Some(&LEAF) {
+            leaves.push(page);
+            return Ok(());
+        }
+        cells(&page, BEGIN).try_for_each(|child| {
+            self.gather_leaves(self.trunk.look(self.nodes, child.number)?, leaves)
+        })
+    }
+
+    /// [`Reader::walk`] below a node. `from`: none of it has been passed. Whether to go on.
     fn visit(
         self,
         page: &Seen<'_>,

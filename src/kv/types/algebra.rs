@@ -21,6 +21,8 @@ pub(super) enum Combine {
 /// The members that are asked for, as they stand in their trees: by their hashes.
 pub(super) struct Combined<'a> {
     how: Combine,
+    /// The feature level: to open a key for it would count as effort.
+    pub(super) level: u32,
     /// Those that are gone through: all of a union; of an intersection the smallest, and others that are not much
     /// larger; of a difference the first, and others that are no larger.
     walks: Vec<Walk<'a>>,
@@ -37,13 +39,14 @@ impl<'a> Combined<'a> {
         how: Combine,
     ) -> Result<Self, Fault> {
         let mut sizes = Vec::with_capacity(names.len());
-        let mut seen = BTreeSet::new();
+        let (mut seen, mut level) = (BTreeSet::new(), 0);
         for (at, name) in names.iter().enumerate() {
             let (entry, ground) = keys.open(name)?;
             let size = entry.find(Kind::Set)?.map_or((0, 0), |set| (set.len(), set.bytes()));
             // To name a set again changes nothing, unless it is taken from itself.
             let is_new = how == Combine::Diff && at == 0 || seen.insert(name);
-            if is_new || ground.level() < MERGING_LEVEL {
+            level = ground.level();
+            if is_new || level < MERGING_LEVEL {
                 sizes.push((size, name));
             }
         }
@@ -51,7 +54,7 @@ impl<'a> Combined<'a> {
             sizes.sort_by_key(|((length, _), _)| *length);
         }
         let mut combined =
-            Self { how, walks: Vec::new(), asked: Vec::new(), next: BTreeMap::new() };
+            Self { how, level, walks: Vec::new(), asked: Vec::new(), next: BTreeMap::new() };
         if how == Combine::Union {
             combined.walks.extend(sizes.iter().map(|(_, name)| Walk::new(name)));
         } else if let [((_, first_bytes), first), others @ ..] = &sizes[..] {

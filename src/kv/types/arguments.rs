@@ -208,6 +208,11 @@ impl Scan {
                 !self.fits(ground, name) || show(&element).into_iter().all(|part| found.push(part))
             })?;
         }
+        Self::reply(next, found)
+    }
+
+    /// Where to go on, and what was found.
+    pub(super) fn reply(next: u64, found: Gathered<'_>) -> Answer {
         Ok(Reply::Array(vec![Reply::text(next.to_string()), found.reply(Shape::Array)?]))
     }
 }

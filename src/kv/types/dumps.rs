@@ -65,14 +65,12 @@ pub(in crate::kv) fn write(
         }
         Value::Collection(held) => held,
     };
-    if let Some(first) = held.first_expiry() {
-        return write_expiring(&fields_of(held, ground), first, out);
-    }
     let kind = held.kind();
     match kind {
         Kind::Stream => return dump_stream(held, ground, out),
         Kind::Text => return Text::Parts(held, ground).whole().map(|text| out.writer.text(&text)),
-        Kind::Hash | Kind::List | Kind::Set | Kind::SortedSet => {}
+        Kind::Hash => return write_hash(&fields_of(held, ground), out),
+        Kind::List | Kind::Set | Kind::SortedSet => {}
     }
     out.writer.number(held.len());
     held.reader(ground).walk(0, false, &mut |element| {
@@ -85,22 +83,24 @@ pub(in crate::kv) fn write(
             }
             _ => writer.text(element.key.get(HASH_BYTES..).unwrap_or_default()),
         }
-        if kind == Kind::Hash {
-            writer.text(element.value);
-        }
         out.goes_on()
     })
 }
 
 /// Writes a hash with its deadlines, also those that have passed: who reads it drops these fields.
-fn write_expiring(hash: &Fields<'_>, first: UnixMillis, out: &mut Out<'_>) -> Result<(), Fault> {
-    out.writer.first_expiry(first.0.saturating_add_signed(-out.ahead));
+fn write_hash(hash: &Fields<'_>, out: &mut Out<'_>) -> Result<(), Fault> {
+    let first = hash.held.first_expiry();
+    if let Some(first) = first {
+        out.writer.first_expiry(first.0.saturating_add_signed(-out.ahead));
+    }
     out.writer.number(hash.held.len());
     let mut deadline = Ok(None);
-    hash.held.reader(hash.nodes).walk(0, false, &mut |element| {
-        deadline = hash.deadline(element.key);
-        let Ok(deadline) = deadline else { return false };
-        out.writer.field_expiry(deadline.map(|deadline| deadline.0.saturating_sub(first.0)));
+    hash.walk_stored(&mut |element| {
+        if let Some(first) = first {
+            deadline = hash.deadline(element.key);
+            let Ok(deadline) = deadline else { return false };
+            out.writer.field_expiry(deadline.map(|deadline| deadline.0.saturating_sub(first.0)));
+        }
         out.writer.text(element.key.get(HASH_BYTES..).unwrap_or_default());
         out.writer.text(element.value);
         out.goes_on()
@@ -258,8 +258,8 @@ fn read(kind: u8, mut source: Bytes, ground: &dyn Ground) -> Result<Value, Fault
                 Ok(())
             }
             Part::Field(field, value) => {
-                let mut fields = entry.make(Kind::Hash)?.writer(ground);
-                fields.set(&hashed(ground, &field), &value).map(drop)
+                let mut fields = fields_of(entry.make(Kind::Hash)?, ground);
+                fields.put(&hashed(ground, &field), &value, false).map(drop)
             }
             Part::ExpiringField(field, value, deadline) => {
                 let (mut fields, key) =

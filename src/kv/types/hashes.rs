@@ -150,6 +150,16 @@ fn hscan(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let scan = Scan::parse(&words[2..])?;
     let (entry, ground) = keys.open(&words[1])?;
     let Some(hash) = entry.fields(ground)? else { return scan.step(ground, None, &|_| Vec::new()) };
+    if hash.is_ordered() {
+        // A small one comes at once.
+        let mut found = Gathered::new(ground);
+        hash.walk(&mut |element| {
+            !scan.fits(ground, element.key.get(HASH_BYTES..).unwrap_or_default())
+                || found.push(field_of(&element))
+                    && (scan.no_values || found.push(value_of(&element)))
+        })?;
+        return Scan::reply(0, found);
+    }
     let fault = Cell::new(None);
     let reply = scan.step(ground, Some(hash.held.reader(ground)), &|element| match hash
         .is_expired(element.key)

@@ -11,6 +11,7 @@ mod field_expiry;
 mod geo;
 mod hashes;
 mod hyperloglog;
+mod integers;
 mod lcs;
 mod lists;
 mod merged;

@@ -1,9 +1,10 @@
-//! Sets: members without an order.
+//! Sets: members without an order. But [few integers](super::integers) have one.
 
 use super::algebra::{Combine, Combined};
 use super::arguments::{
     HASH_BYTES, Scan, count, counted, hashed, is, look, natural, positive, syntax,
 };
+use super::integers;
 use super::samples::{Sample, drawn};
 use super::walk::{check_walk, element_bytes};
 use crate::chance::Chance;
@@ -78,6 +79,13 @@ fn has(set: &Collection, ground: &dyn Ground, member: &Bytes) -> Result<bool, Fa
     Ok(set.reader(ground).rank(&hashed(ground, member))?.1)
 }
 
+/// As many of these as there is room for.
+fn gathered(ground: &dyn Ground, members: impl IntoIterator<Item = Bytes>) -> Gathered<'_> {
+    let mut found = Gathered::new(ground);
+    members.into_iter().all(|member| found.push(Reply::Bulk(member)));
+    found
+}
+
 fn sadd(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let (entry, ground) = keys.open(&words[1])?;
     let (mut set, mut added) = (entry.make(Kind::Set)?.writer(ground), 0);
@@ -119,6 +127,9 @@ fn smismember(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
 
 fn smembers(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     look(keys, &words[1], Kind::Set, Reply::Set(Vec::new()), |set, ground| {
+        if let Some(members) = integers::of_set(set, ground)? {
+            return gathered(ground, members).reply(Shape::Set);
+        }
         let mut found = Gathered::new(ground);
         set.reader(ground).walk(0, false, &mut |element| found.push(member_of(&element)))?;
         found.reply(Shape::Set)
@@ -129,6 +140,12 @@ fn sscan(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let scan = Scan::parse(&words[2..])?;
     let (entry, ground) = keys.open(&words[1])?;
     let set = entry.find(Kind::Set)?;
+    if let Some(set) = &set
+        && let Some(mut members) = integers::of_set(set, ground)?
+    {
+        members.retain(|member| scan.fits(ground, member));
+        return Scan::reply(0, gathered(ground, members));
+    }
     let elements = set.as_ref().map(|set| set.reader(ground));
     scan.step(ground, elements, &|element| vec![member_of(element)])
 }
@@ -206,9 +223,8 @@ fn smove(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
 
 fn show(keys: &mut dyn Keys, words: &[Bytes], how: Combine) -> Answer {
     let mut members = Combined::new(keys, &words[1..], how)?;
-    let mut shown = Heap::default();
+    let (mut some, mut shown) = (integers::first_of(&mut members, keys)?, Heap::default());
     loop {
-        let some = members.some(keys)?;
         let is_last = some.is_empty();
         let mut gathered = Gathered::go_on(keys.open(&words[1])?.1, shown);
         let mut replies = some.into_iter().map(|member| Reply::Bulk(member.slice(HASH_BYTES..)));
@@ -216,6 +232,7 @@ fn show(keys: &mut dyn Keys, words: &[Bytes], how: Combine) -> Answer {
             return gathered.reply(Shape::Set);
         }
         shown = gathered.pause();
+        some = members.some(keys)?;
     }
 }
 

@@ -424,7 +424,7 @@ fn zscan(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
             !scan.fits(ground, &member)
                 || shown(member, score).into_iter().all(|part| found.push(part))
         })?;
-        return Ok(Reply::Array(vec![Reply::text("0"), Reply::Array(found.finish()?)]));
+        return Scan::reply(0, found);
     };
     scan.step(ground, Some(index), &|element| {
         let score = score_of(element.value);

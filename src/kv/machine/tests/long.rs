@@ -119,6 +119,8 @@ fn filled() -> Replica {
     ] {
         assert!(!matches!(replica.run_at(11, &words(line)), Reply::Error(_)), "{line}");
     }
+    let fields = String::from_iter((0..400).map(|at| format!(" {at:040} {at}")));
+    replica.run_at(LEVEL_NEWEST, &words(&format!("HSET small{fields}")));
     replica
 }
 
@@ -127,6 +129,7 @@ const READS: &str = "
     LPOS list 3 RANK 3 COUNT 9 MAXLEN 900; LPOS list none COUNT 0
     HGETALL hash; HKEYS hash; HVALS hash; HMGET hash 1 2 3 none; HGET hash 1; HLEN hash; HEXISTS hash 1
     HSTRLEN hash 1; HSCAN hash 0 COUNT 300; HSCAN hash 0 MATCH 1* COUNT 9999 NOVALUES; HGETALL list
+    HGETALL small; HSCAN small 0; DUMP small; SMEMBERS fewer; SSCAN fewer 0 MATCH 1*
     HRANDFIELD hash; HRANDFIELD hash 0; HRANDFIELD hash 50; HRANDFIELD hash -2000 WITHVALUES
     HTTL hash FIELDS 1 1; HPTTL hash FIELDS 1 1; HEXPIRETIME hash FIELDS 1 1; HPEXPIRETIME hash FIELDS 1 1
     SMEMBERS set; SCARD set; SISMEMBER set 1; SMISMEMBER set 1 2; SSCAN set 0 COUNT 9999; SSCAN none 0
@@ -164,11 +167,18 @@ fn reads() -> impl Iterator<Item = &'static str> {
 fn every_read_is_told_as_it_is_answered() {
     let (mut replica, mut tried) = (filled(), BTreeSet::new());
     for line in reads() {
-        // Cursors have had other forms.
-        let levels: &[u32] = if line.contains("SCAN ") { &[LEVEL_NEWEST] } else { &[10, 11] };
-        for &level in levels {
-            let answered = replica.run_at(level, &Command::Words(words_of(line)));
-            assert!(replica.told(line) == answered, "{line} at level {level}");
+        let (read, told) = (Command::Words(words_of(line)), replica.told(line));
+        assert!(replica.run_at(LEVEL_NEWEST, &read) == told, "{line}");
+        // Cursors have had other forms, and integers another order.
+        for level in [10, 11].into_iter().filter(|_| !line.contains("SCAN ")) {
+            match (&replica.run_at(level, &read), &told) {
+                (Reply::Set(then), Reply::Set(now)) => {
+                    let is_alike =
+                        then.len() == now.len() && now.iter().all(|it| then.contains(it));
+                    assert!(is_alike, "{line} at level {level}");
+                }
+                (then, now) => assert!(then == now, "{line} at level {level}"),
+            }
         }
         tried.insert(words_of(line).spec().name);
     }
