@@ -22,11 +22,18 @@ pub(crate) const WORKER: u16 = u16::MAX;
 #[derive(Debug, Default)]
 pub(crate) struct Detours(Mutex<Inner>);
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 struct Inner {
     last: u64,
     /// By the name under which the leader knows the unit: the oldest first.
     passed: BTreeMap<UnitId, Detour>,
+}
+
+impl Default for Inner {
+    fn default() -> Self {
+        let last = UnitId::before_first(WORKER, getrandom::u64().unwrap_or_default());
+        Self { last, passed: BTreeMap::new() }
+    }
 }
 
 /// A unit that was passed on.
@@ -59,7 +66,7 @@ impl Detours {
             return None;
         }
         inner.last += 1;
-        let name = UnitId(u64::from(WORKER) << 48 | inner.last);
+        let name = UnitId(inner.last);
         inner.passed.insert(name, detour);
         Some(name)
     }

@@ -36,6 +36,8 @@ impl Hints {
             return;
         }
         let mut buckets = self.buckets.write().unwrap_or_else(PoisonError::into_inner);
+        // Who has seen the change waits for the lock.
+        self.count.fetch_max(1, Ordering::Release);
         self.changes.fetch_add(1, Ordering::Release);
         let known = buckets.entry(bucket).or_insert((epoch, to));
         if known.0 < epoch {

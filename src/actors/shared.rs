@@ -378,15 +378,21 @@ fn since_boot() -> Duration {
     Duration::from(time)
 }
 
-/// Puts an error in the place of each reply: the answer is too long for any frame.
+/// Puts an error in the place of each reply that finds no room: the answer is too long for any frame. Small ones
+/// stay, since they may say that their command was not done.
 fn shorten(answer: &mut Answer) {
-    if let Outcome::Done(replies) = &mut answer.outcome {
-        let most = limits::FRAME_BYTES_MAX;
-        let error = ReplyError::err(format!(
-            "the replies of one batch are larger than {most} bytes: writes of it are done, but their \
-             replies cannot be told; ask for less at once"
-        ));
-        replies.fill(Reply::Error(error));
+    let Outcome::Done(replies) = &mut answer.outcome else { return };
+    let most = limits::FRAME_BYTES_MAX;
+    let error = Reply::from(ReplyError::err(format!(
+        "the replies of one batch are larger than {most} bytes: this command is done, but its reply \
+         cannot be told; ask for less at once"
+    )));
+    let mut room = most.saturating_sub((replies.len() + 1) * error.bytes());
+    for reply in replies {
+        match room.checked_sub(reply.bytes().saturating_sub(error.bytes())) {
+            Some(left) => room = left,
+            None => *reply = error.clone(),
+        }
     }
 }
 
@@ -406,13 +412,17 @@ mod tests {
     }
 
     #[test]
-    fn an_answer_that_is_too_long_keeps_its_number_of_replies() {
-        let outcome = Outcome::Done(vec![Reply::Ok, Reply::Nil]);
+    fn an_answer_that_is_too_long_keeps_the_replies_that_fit() {
+        let large = Reply::Bulk(vec![0; limits::FRAME_BYTES_MAX / 2].into());
+        let refused = Reply::from(ReplyError::not_done("no room"));
+        let outcome = Outcome::Done(vec![large.clone(), large.clone(), refused.clone()]);
         let mut answer = Answer { unit: UnitId(1), outcome };
         shorten(&mut answer);
+        assert!(answer.bytes() <= limits::FRAME_BYTES_MAX);
         let Outcome::Done(replies) = answer.outcome else { panic!() };
-        assert_eq!(replies.len(), 2);
-        assert!(replies.iter().all(|reply| matches!(reply, Reply::Error(_))));
+        assert!(
+            replies[0] == large && matches!(replies[1], Reply::Error(_)) && replies[2] == refused
+        );
     }
 
     #[test]

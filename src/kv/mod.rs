@@ -48,12 +48,12 @@ pub use eval::{Digest, Eval, Prepared, SCRIPT_BYTES_MAX, ScriptCommand};
 pub use events::{EventClasses, Interest, KeyEvent, Notices};
 pub use hash::{HASH_BITS, key_hash};
 pub use machine::{
-    ApplyError, Cut, DamagedRow, FORESEEN_COMMANDS, Genesis, Machine, MachineStats, Moment,
-    OpenError, PageError, Programs, Rehearsal, Saved, StateDigest,
+    ApplyError, Cut, DamagedRow, FLUSHED_MAX, FORESEEN_COMMANDS, Genesis, Machine, MachineStats,
+    Moment, OpenError, PageError, Programs, Rehearsal, Saved, StateDigest,
 };
 pub use pubsub::{News, Question, Topic};
 pub use reply::{Redirect, Reply, ReplyError};
-pub use session::{SessionLimits, SessionRef, refused_by_time};
+pub use session::{SessionLimits, SessionRef, kept_bytes, refused_by_time};
 pub use trace::{Trace, surely_changes};
 pub use whole::ClusterWide;
 pub use words::Words;

@@ -13,6 +13,7 @@ use crate::ids::Bucket;
 use crate::limits;
 use crate::time::UnixMillis;
 use serde::{Deserialize, Serialize};
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Names a request.
@@ -114,7 +115,13 @@ pub(super) struct Sessions {
     by_expiry: BTreeSet<(UnixMillis, u64)>,
     bytes: u64,
     dirty: BTreeSet<u64>,
+    /// What [`Session::acknowledged_by`] said last, of which client and number, unless a session has changed since.
+    /// Thousands of commands that are refused in a row ask the same.
+    counted: Cell<Option<(Asked, (u64, u64))>>,
 }
+
+/// A client and its lowest unanswered number.
+type Asked = (u64, u64);
 
 /// Expired sessions that one entry may remove.
 const EXPIRED_PER_ENTRY: usize = 16;
@@ -162,7 +169,7 @@ impl Sessions {
         // What the request acknowledges makes room for its own reply.
         let held = session.map_or(0, |session| session.replies.len() as u64);
         if (held >= bounds.replies || self.bytes >= bounds.bytes)
-            && let Some((held, bytes)) = session.map(|session| session.acknowledged_by(low))
+            && let Some((held, bytes)) = session.map(|it| self.count(it, (request.client, low)))
             && (held >= bounds.replies || self.bytes - bytes >= bounds.bytes)
         {
             let why = "too many unacknowledged replies are kept for clients";
@@ -173,6 +180,14 @@ impl Sessions {
             return Verdict::Refuse(ReplyError::not_done(why));
         }
         Verdict::Apply
+    }
+
+    fn count(&self, session: &Session, asked: Asked) -> (u64, u64) {
+        let known = self.counted.get().filter(|(before, _)| *before == asked);
+        let counted =
+            known.map_or_else(|| session.acknowledged_by(asked.1), |(_, counted)| counted);
+        self.counted.set(Some((asked, counted)));
+        counted
     }
 
     /// Remembers the reply to a request that was applied.
@@ -210,6 +225,7 @@ impl Sessions {
         expires: UnixMillis,
         replies: impl IntoIterator<Item = (u64, Kept)>,
     ) {
+        self.counted.take();
         let session = self.sessions.entry(client).or_default();
         if expires > session.expires {
             self.by_expiry.remove(&(session.expires, client));
@@ -239,6 +255,7 @@ impl Sessions {
                 return;
             }
             self.by_expiry.pop_first();
+            self.counted.take();
             if let Some(session) = self.sessions.remove(&client) {
                 self.bytes -= session.bytes();
             }
@@ -256,8 +273,10 @@ impl Sessions {
 impl Session {
     /// Replies left, and bytes given back, once everything below `low` is forgotten.
     fn acknowledged_by(&self, low: u64) -> (u64, u64) {
-        let left = self.replies.range(low..).count() as u64;
-        (left, self.replies.range(..low).map(|(_, kept)| cost(kept)).sum())
+        let all = (self.replies.len() as u64, 0);
+        self.replies
+            .range(..low)
+            .fold(all, |(left, bytes), (_, kept)| (left - 1, bytes + cost(kept)))
     }
 
     fn bytes(&self) -> u64 {
@@ -266,8 +285,13 @@ impl Session {
 }
 
 /// Bytes a kept reply is charged with.
+#[must_use]
+pub fn kept_bytes(reply: &Reply) -> usize {
+    reply.bytes() + 32
+}
+
 fn cost(kept: &Kept) -> u64 {
-    kept.reply.bytes() as u64 + 32
+    kept_bytes(&kept.reply) as u64
 }
 
 #[cfg(test)]

@@ -20,6 +20,7 @@ use crate::actors::board::Board;
 use crate::actors::metrics::RouterMetrics;
 use crate::actors::shared::Shared;
 use crate::actors::supervision::guarded;
+use crate::chance::mixed;
 use crate::ids::{GroupId, NodeId};
 use crate::limits;
 use crate::net::message::{Answer, Outcome, Refusal, Unit, UnitId, Work};
@@ -39,13 +40,10 @@ const _: () = assert!(crate::kv::parse::COMMAND_BYTES_MAX + 4096 < limits::UNIT_
 /// The pause before a unit is sent again whose bucket is between two groups, milliseconds.
 const MOVING_MILLIS: u64 = 5;
 
-/// A unit's number begins with its router's, so that answers of other nodes find the right one.
-const WORKER_SHIFT: u32 = 48;
-
 /// The router that named this unit.
 #[must_use]
 pub fn worker_of(unit: UnitId) -> u16 {
-    u16::try_from(unit.0 >> WORKER_SHIFT).expect("sixteen bits are left")
+    u16::try_from(unit.0 >> UnitId::WORKER_SHIFT).expect("sixteen bits are left")
 }
 
 /// How far a unit may travel.
@@ -185,7 +183,7 @@ impl Router {
             flights: BTreeMap::new(),
             resting: BTreeMap::new(),
             is_looking: false,
-            last_unit: u64::from(worker) << WORKER_SHIFT,
+            last_unit: UnitId::before_first(worker, mixed(client)),
             outgoing: BTreeMap::new(),
             flush_scheduled: false,
             sweeping: false,
@@ -391,6 +389,9 @@ impl Inner {
         let Some(flight) = self.flights.remove(&id) else { return };
         self.shared.give_request_bytes(flight.bytes);
         if let Some(group) = flight.numbered {
+            if let Outcome::Done(replies) = &outcome {
+                self.sessions.answered(group, &flight.work, replies);
+            }
             self.sessions.settle(group, &flight.work);
         }
         let hint = match (&outcome, self.group(flight.target)) {

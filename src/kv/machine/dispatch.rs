@@ -13,7 +13,7 @@ use crate::time::UnixMillis;
 use bytes::Bytes;
 
 /// FLUSHDB forgets all keys at once, if there are no more.
-const FLUSHED_MAX: u64 = 100_000;
+pub const FLUSHED_MAX: u64 = 100_000;
 /// Below this feature level it does so only within a transaction or a script.
 const FLUSHED_LEVEL: u32 = 14;
 /// Else it forgets so many at a time, if it cannot forget whole buckets.

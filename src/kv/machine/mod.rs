@@ -81,6 +81,7 @@ mod watches;
 mod whole;
 
 pub use digest::StateDigest;
+pub use dispatch::FLUSHED_MAX;
 pub use fault::{ApplyError, DamagedRow, OpenError, PageError};
 pub use foresight::FORESEEN_COMMANDS;
 pub use rehearsal::Rehearsal;

@@ -17,8 +17,16 @@ use serde::{Deserialize, Serialize};
 pub struct UnitId(pub u64);
 
 impl UnitId {
-    /// No sender counts so far, and the number of its router stands above.
+    /// A unit's number begins with its router's, so that answers of other nodes find the right one.
+    pub(crate) const WORKER_SHIFT: u32 = 48;
+    /// No sender counts so far.
     const HAS_SEQUEL: u64 = 1 << 47;
+
+    /// Where a router begins to count. Answers go to a node, whichever process that is by then: one
+    /// for the process before must find no unit of its name.
+    pub(crate) fn before_first(worker: u16, random: u64) -> u64 {
+        (u64::from(worker) << Self::WORKER_SHIFT) | (random % (Self::HAS_SEQUEL / 2))
+    }
 
     /// The name of a [`Work::Await`] whose client will send its command under this name.
     #[must_use]

@@ -33,9 +33,17 @@ impl Inner {
             // Whose client follows redirects itself.
             _ => return Some(replies),
         };
+        let has_copies = self.flights[&id].open > 0;
         for (ask, reply) in asks.iter().zip(&mut replies) {
             if elsewhere(reply) && self.are_apart(&ask.command.buckets()) {
-                *reply = ReplyError::torn().into();
+                *reply = if has_copies && ask.command.is_write() {
+                    ReplyError::outcome_unknown(
+                        "its keys went to several groups before it was answered",
+                    )
+                } else {
+                    ReplyError::torn()
+                }
+                .into();
             }
         }
         if !replies.iter().any(elsewhere) {

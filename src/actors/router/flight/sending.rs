@@ -1,7 +1,7 @@
 //! Where a unit goes, and how it leaves: with all others of this turn for the same place.
 
 use super::super::gather::Sink;
-use super::{Destination, Flight, Inner, Mode, Observer, Place, RETRY_MILLIS, Target};
+use super::{Destination, Flight, Inner, Mode, Observer, Place, RETRY_MILLIS, Target, not_done};
 use crate::actors::group::event::{Event, ReplyTo};
 use crate::actors::mailbox::Undelivered;
 use crate::actors::peers::frames_of;
@@ -32,7 +32,12 @@ impl Inner {
 
     /// Puts a unit into the outgoing batch of the leader's node, or lets it wait.
     pub(super) fn send(&mut self, id: UnitId, now: MonoMillis) {
-        let Some(flight) = self.flights.get(&id) else { return };
+        let Some(flight) = self.flights.get_mut(&id) else { return };
+        // A copy may have been carried out. Sent elsewhere, its client would do it again under no number.
+        if flight.open > 0 && flight.numbered.is_some() {
+            flight.mode = Mode::Cluster;
+        }
+        let flight = &self.flights[&id];
         if matches!(&flight.sink, Sink::Asker(promise) if promise.is_recalled()) {
             return self.expire(id);
         }
@@ -64,7 +69,7 @@ impl Inner {
             let leader = group.and_then(|group| self.leader(group));
             if mode == Mode::Here && (leader.is_some() || flight.has_waited(LEADERLESS_MILLIS, now))
             {
-                self.settle(id, Outcome::NotDone(Refusal::NotLeader(leader)));
+                self.settle(id, not_done(flight, Refusal::NotLeader(leader)));
             } else {
                 self.pause(id, Refusal::NotLeader(None), now);
             }
@@ -84,7 +89,9 @@ impl Inner {
         let time = (forwarded && is_new).then(|| self.sessions.time(group, self.clock(now), now));
         let flight = self.flights.get_mut(&id).expect("just seen");
         if let Some(time) = time {
-            self.sessions.number(group, &mut flight.work, time);
+            let limits = self.routing.as_ref().map(|routing| routing.table().limits);
+            let replies_max = limits.unwrap_or_default().session_replies_max;
+            self.sessions.number(group, &mut flight.work, time, replies_max);
             flight.numbered = Some(group);
         }
         (flight.place, flight.observer) = (Place::Sent(destination, now), observer);

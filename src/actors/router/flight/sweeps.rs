@@ -1,9 +1,11 @@
 //! What follows from time: units that have waited are sent again, or given up.
 
 use super::{
-    Destination, Inner, MOVING_MILLIS, Moving, Observer, Place, Router, extra_millis, not_done,
+    Destination, Inner, MOVING_MILLIS, Mode, Moving, Observer, Place, Router, Sink, Target,
+    extra_millis, not_done,
 };
 use crate::actors::router::sessions::REMEMBERED_MILLIS;
+use crate::actors::router::ticket::ticket;
 use crate::limits::REQUEST_TIMEOUT;
 use crate::net::message::{Refusal, UnitId};
 use std::time::Duration;
@@ -137,6 +139,13 @@ impl Inner {
         for id in due {
             self.counters.retried();
             self.send(id, now);
+        }
+        let receipts = self.sessions.receipts(self.clock(now), now);
+        // Nobody waits for them: replies also expire.
+        let (_, promises) = ticket(receipts.len());
+        for ((group, work), promise) in receipts.into_iter().zip(promises) {
+            let id = self.name();
+            self.admit(id, Target::Group(group), work, Mode::Cluster, Sink::Asker(promise), now);
         }
         self.flush();
     }

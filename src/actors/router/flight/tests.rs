@@ -30,7 +30,7 @@ fn forward(router: &Router, id: UnitId) {
     let mut inner = router.0.borrow_mut();
     let Inner { sessions, flights, .. } = &mut *inner;
     let flight = flights.get_mut(&id).unwrap();
-    sessions.number(GroupId(3), &mut flight.work, UnixMillis(0));
+    sessions.number(GroupId(3), &mut flight.work, UnixMillis(0), u64::MAX);
     flight.numbered = Some(GroupId(3));
     flight.open += 1;
 }
@@ -134,6 +134,17 @@ fn a_piece_is_asked_of_one_replica_at_a_time_and_says_where_the_others_are() {
 }
 
 #[test]
+fn an_answer_for_the_process_before_settles_nothing() {
+    actix_rt::System::new().block_on(async {
+        let (_ticket, earlier) = submit(&router());
+        let router = Router::new(Arc::new(Shared::new(NodeId(1))), 0, 8);
+        let (_ticket, unit) = submit(&router);
+        router.answered(vec![Answer { unit: earlier, outcome: Outcome::Done(vec![Reply::Ok]) }]);
+        assert!(router.0.borrow().flights.contains_key(&unit));
+    });
+}
+
+#[test]
 fn a_sweep_that_ends_lets_the_next_begin() {
     actix_rt::System::new().block_on(async {
         let router = router();
@@ -206,6 +217,14 @@ fn on_the_cluster_port_a_unit_waits_for_a_leader_and_is_told_where_it_is() {
         assert!(matches!(place(unit), Place::Waiting(_)), "it is tried again");
         router.answered(vec![Answer { unit, outcome: not_done(Some(NodeId(3))) }]);
         assert_eq!(ticket.await[0].outcome, not_done(Some(NodeId(3))));
+
+        led_by(None);
+        let (_ticket, unit) = submit();
+        forward(&router, unit);
+        led_by(Some(NodeId(2)));
+        router.0.borrow_mut().send(unit, MonoMillis(9));
+        let to_leader = Place::Sent(Destination::Peer(NodeId(2)), MonoMillis(9));
+        assert_eq!(place(unit), to_leader, "a copy that went through another node may be done");
 
         led_by(None);
         let (ticket, unit) = submit();
