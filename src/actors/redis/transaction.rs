@@ -6,6 +6,7 @@ use crate::kv::{Command, News, Reply, ReplyError};
 use crate::limits;
 use bytes::Bytes;
 use indexmap::IndexMap;
+use std::collections::BTreeSet;
 
 /// What the words of a transaction may take in memory: as much as those of one command.
 const KEPT_BYTES_MAX: usize = 128 * 1024 * 1024;
@@ -19,6 +20,8 @@ pub(super) struct Transaction {
     queue: Option<Queue>,
     /// Keys, and from which moment on their changes count.
     watched: IndexMap<Bytes, u64>,
+    /// Keys whose WATCH has failed.
+    missed: BTreeSet<Bytes>,
     /// What was queued, from EXEC until it is taken to be counted.
     pub(super) executed: Vec<(Resolved, Vec<Bytes>)>,
 }
@@ -95,13 +98,20 @@ impl Transaction {
     /// Changes of these keys count from this moment on.
     pub(super) fn watch(&mut self, keys: Vec<Bytes>, since: u64) {
         for key in keys {
+            self.missed.remove(&key);
             // Watched again, it still counts from the first time on.
             self.watched.entry(key).or_insert(since);
         }
     }
 
+    /// WATCH has failed in a way in which it does not in Redis, so its client may not look at the reply. What cannot
+    /// be told counts as changed.
+    pub(super) fn miss_watch(&mut self, keys: Vec<Bytes>) {
+        self.missed.extend(keys.into_iter().filter(|key| !self.watched.contains_key(key)));
+    }
+
     pub(super) fn unwatch(&mut self) {
-        self.watched = IndexMap::new();
+        (self.watched, self.missed) = Default::default();
     }
 
     /// DISCARD.
@@ -183,9 +193,13 @@ impl Transaction {
             return Err(ReplyError::err("EXEC without MULTI").into());
         };
         let watched = Vec::from_iter(std::mem::take(&mut self.watched));
+        let missed = std::mem::take(&mut self.missed);
         if queue.has_failed {
             let text = "Transaction discarded because of previous errors.";
             return Err(ReplyError::new("EXECABORT", text).into());
+        }
+        if !missed.is_empty() {
+            return Err(Reply::NilArray);
         }
         let Queue { commands, shapes, words, .. } = queue;
         self.executed = words;
@@ -316,6 +330,20 @@ fn assembled(shapes: Vec<Shape>, replies: Vec<Reply>, later: Vec<Reply>) -> Repl
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn behind_a_watch_that_failed_one_transaction_does_nothing_unless_it_was_repeated() {
+        let (mut transaction, keys) = (Transaction::default(), || vec![Bytes::from("k")]);
+        let is_nil = |transaction: &mut Transaction| {
+            transaction.begin(0);
+            transaction.exec().err() == Some(Reply::NilArray)
+        };
+        transaction.miss_watch(keys());
+        assert!(is_nil(&mut transaction) && !is_nil(&mut transaction));
+        transaction.miss_watch(keys());
+        transaction.watch(keys(), 1);
+        assert!(!is_nil(&mut transaction));
+    }
 
     #[test]
     fn a_quarter_of_a_million_deletes_fit() {

@@ -5,6 +5,7 @@ use crate::actors::redis::output::Output;
 use crate::actors::redis::server;
 use crate::actors::redis::transaction::Later;
 use crate::actors::rounds::Round;
+use crate::actors::router::Mode;
 use crate::kv::parse::{ConnectionCommand, Parsed};
 use crate::kv::{Command, Reply, ReplyError};
 use bytes::Bytes;
@@ -101,8 +102,17 @@ impl Connection {
                 self.transaction.watch(keys, since.cast_unsigned());
                 Reply::Ok
             }
+            Reply::Error(error) if !self.sends_elsewhere(&error) => {
+                self.transaction.miss_watch(keys);
+                error.into()
+            }
             trouble => trouble,
         });
         Ok(())
+    }
+
+    /// Whether it is an error of Redis Cluster, which its clients know.
+    fn sends_elsewhere(&self, error: &ReplyError) -> bool {
+        self.caller.mode() == Mode::Here && matches!(&*error.code, "MOVED" | "ASK" | "CROSSSLOT")
     }
 }
