@@ -8,6 +8,7 @@ use crate::database::shown;
 use crate::ids::{GroupId, Index};
 use crate::kv::acl::Rights;
 use bytes::Bytes;
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -52,15 +53,19 @@ impl Tracker {
         true
     }
 
+    /// The keys are sorted.
     fn broadcast(&mut self, keys: &[Bytes]) {
-        let is_news = |key: &&Bytes| {
-            !self.has_made(key) && self.prefixes.iter().any(|prefix| key.starts_with(prefix))
+        let others: Cow<'_, [Bytes]> = if self.own.is_empty() {
+            keys.into()
+        } else {
+            keys.iter().filter(|key| !self.has_made(key)).cloned().collect()
         };
-        let others: BTreeSet<_> = keys.iter().filter(is_news).collect();
-        let sees = |key| self.limits.as_ref().is_none_or(|rights| rights.sees(key));
+        let sees = |key: &&Bytes| self.limits.as_ref().is_none_or(|rights| rights.sees(key));
         for prefix in &self.prefixes {
-            let keys = others.iter().filter(|key| key.starts_with(prefix) && sees(key));
-            let keys: Vec<_> = keys.map(|key| Bytes::copy_from_slice(key)).collect();
+            let from = others.partition_point(|key| key < prefix);
+            let keys = others[from..].iter().take_while(|key| key.starts_with(prefix));
+            let mut keys = Vec::from_iter(keys.filter(sees).cloned());
+            keys.dedup();
             if !keys.is_empty() {
                 self.tell(Some(keys));
             }
@@ -247,6 +252,12 @@ impl Trackers {
         table.heard.insert(group, index);
         let keys: Vec<_> = keys.iter().map(shown).collect();
         keys.iter().for_each(|key| table.invalidate(key, Tracker::has_made));
+        if table.broadcasts.is_empty() {
+            return;
+        }
+        // Copies, or they would keep the whole entry.
+        let mut keys = Vec::from_iter(keys.iter().map(|key| Bytes::copy_from_slice(key)));
+        keys.sort_unstable();
         for id in &table.broadcasts {
             if let Some(client) = table.clients.get_mut(id) {
                 client.broadcast(&keys);

@@ -1,8 +1,10 @@
 //! Many keys and many commands at once, over all buckets and both groups.
 
 use std::collections::BTreeSet;
+use std::thread;
 
 use crate::cluster::Cluster;
+use crate::gate;
 use crate::nodes::NODES;
 use crate::reply::Reply;
 use crate::resp::{Client, request};
@@ -37,6 +39,66 @@ fn the_plain_port_splits_many_keys() {
     assert_eq!(client.command(&with("TOUCH")), Reply::Integer(300));
     assert_eq!(client.command(&with("DEL")), Reply::Integer(300));
     assert_eq!(client.command(&with("UNLINK")), Reply::Integer(0));
+}
+
+/// Together they have more parts than a group keeps replies for one session.
+#[test]
+fn several_clients_write_many_keys_through_any_node() {
+    let cluster = Cluster::start_plain(gate::half());
+    // One of them does not lead, and has fewer workers than there are writers.
+    for node in [1, 2] {
+        thread::scope(|scope| {
+            for writer in 0..9 {
+                let mut client = cluster.client(node);
+                scope.spawn(move || {
+                    let keys = Vec::from_iter((0..20_000).map(|n| format!("{node}:{writer}:{n}")));
+                    let pairs = keys.iter().flat_map(|key| [key.as_str(), "v"]);
+                    let reply = client.command(&Vec::from_iter(["MSET"].into_iter().chain(pairs)));
+                    assert!(reply.is_ok(), "through node {node}: {reply}");
+                });
+            }
+        });
+    }
+    assert_eq!(cluster.client(1).line("DBSIZE"), Reply::Integer(2 * 9 * 20_000));
+}
+
+/// A group keeps the replies to what was forwarded, in a room that all nodes share.
+#[test]
+fn large_replies_through_one_node_keep_no_other_from_writing() {
+    let cluster = Cluster::start_plain(gate::half());
+    let status = cluster.wait_until_settled();
+    let leader = status.groups.iter().find(|group| group.id == 1).and_then(|group| group.leader);
+    let followers = Vec::from_iter((1..=NODES).filter(|node| Some(*node) != leader));
+    let (mut one, mut other) = (cluster.client(followers[0]), cluster.client(followers[1]));
+    let element = "v".repeat(1 << 20);
+    (0..64).for_each(|_| assert!(!one.command(&["RPUSH", "queue", &element]).is_error()));
+    assert_eq!(one.line("LPOP queue 64").items().len(), 64);
+    let reply = other.line("SET k v");
+    assert!(reply.is_ok(), "{reply}");
+}
+
+#[test]
+fn a_small_database_beside_a_large_one_is_flushed_in_steps() {
+    let cluster = Cluster::start_plain(gate::half());
+    let mut client = cluster.client(2);
+    let fill = |client: &mut Client, part: u32| {
+        let script = "for i = 1, 50000 do redis.call('set', ARGV[1] .. ':' .. i, 1) end";
+        assert_eq!(client.command(&["EVAL", script, "0", &part.to_string()]), Reply::Nil);
+    };
+    (0..21).for_each(|part| fill(&mut client, part));
+    client.line("SELECT 1");
+    fill(&mut client, 0);
+    let entries = || {
+        let status = cluster.status();
+        let group = status.groups.iter().find(|group| group.id == 1).expect("it has all keys");
+        group.replicas.iter().map(|replica| replica.applied).max().expect("it has replicas")
+    };
+    let before = entries();
+    assert!(client.line("FLUSHDB").is_ok());
+    assert!(entries() > before + 50, "one entry would keep everybody waiting");
+    assert_eq!(client.line("DBSIZE"), Reply::Integer(0));
+    client.line("SELECT 0");
+    assert_eq!(client.line("DBSIZE"), Reply::Integer(21 * 50_000));
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! Takes the census of a port's keys.
 //!
-//! No group counts the keys that expire. Up to [`LOOKS_MAX`] keys are all looked at; of more, as many drawn by lot
-//! stand for all. So a census costs the same however many keys there are, and it is taken at most once
+//! No group counts the keys that expire. A few hundred keys are all looked at; of more, as many drawn by lot
+//! stand for all. So a census costs about the same however many keys there are, and it is taken at most once
 //! in [`FRESH`] for each port, however many clients ask.
 
 use super::caller::Caller;
@@ -11,6 +11,7 @@ use crate::actors::router::{Mode, Target};
 use crate::database::stored;
 use crate::ids::GroupId;
 use crate::kv::{Command, Describe, Reply, TtlUnit};
+use crate::limits;
 use crate::net::message::{Ask, Outcome, Work};
 use crate::shard::bucket_of;
 use bytes::Bytes;
@@ -19,6 +20,9 @@ use std::time::{Duration, Instant};
 
 /// Keys that are looked at.
 const LOOKS_MAX: u32 = 500;
+/// Fewer, where more than so many keys of other databases would be passed on the way to them.
+const PASSED_MAX: u64 = 50_000;
+const LOOKS_MIN: u32 = 20;
 /// So long an answer serves all that ask.
 const FRESH: Duration = Duration::from_secs(1);
 /// INFO is asked when something is wrong, and does not wait long for a group without a leader.
@@ -51,11 +55,11 @@ fn of_replicas(caller: &Caller) -> Vec<Census> {
 async fn take(caller: &Caller) -> Option<Vec<Census>> {
     let sizes = tokio::time::timeout(PATIENCE, keyspace::sizes(caller)).await.ok()?.ok()?;
     let databases = sizes.iter().map(|(_, sizes)| sizes.len()).max().unwrap_or(0);
-    let mut censuses = Vec::new();
+    let (mut censuses, all) = (Vec::new(), sizes.iter().flat_map(|(_, sizes)| sizes).sum());
     for database in 0..u8::try_from(databases).ok()? {
         let count = |sizes: &Vec<u64>| sizes.get(usize::from(database)).copied().unwrap_or(0);
         let counts: Vec<_> = sizes.iter().map(|(group, sizes)| (*group, count(sizes))).collect();
-        censuses.push(count_expiring(caller, database, &counts).await?);
+        censuses.push(count_expiring(caller, database, &counts, all).await?);
     }
     Some(censuses)
 }
@@ -64,14 +68,15 @@ async fn count_expiring(
     caller: &Caller,
     database: u8,
     counts: &[(GroupId, u64)],
+    all: u64,
 ) -> Option<Census> {
     let total: u64 = counts.iter().map(|(_, count)| count).sum();
+    let passed_by_each = all / total.max(limits::BUCKETS.into());
+    let looks = u32::try_from(PASSED_MAX / passed_by_each.max(1)).ok()?.clamp(LOOKS_MIN, LOOKS_MAX);
     let keys = match total {
         0 => return Some(Census::default()),
-        few if few <= LOOKS_MAX.into() => {
-            keyspace::first(caller, database, LOOKS_MAX).await.ok()?
-        }
-        _ => draw(caller, database, counts, total).await?,
+        few if few <= looks.into() => keyspace::first(caller, database, LOOKS_MAX).await.ok()?,
+        _ => draw(caller, database, counts, looks).await?,
     };
     let mut questions: BTreeMap<GroupId, Vec<Command>> = BTreeMap::new();
     for key in keys {
@@ -93,10 +98,11 @@ async fn draw(
     caller: &Caller,
     database: u8,
     counts: &[(GroupId, u64)],
-    total: u64,
+    looks: u32,
 ) -> Option<Vec<Bytes>> {
+    let total = counts.iter().map(|(_, count)| count).sum();
     let draws = counts.iter().map(|(group, count)| {
-        let share = (count * u64::from(LOOKS_MAX)).div_ceil(total);
+        let share = (count * u64::from(looks)).div_ceil(total);
         let draw = |_| keyspace::random_key_of(caller, database);
         (*group, (0..share).map(draw).collect())
     });

@@ -1,0 +1,159 @@
+//! FLUSHALL and FLUSHDB.
+
+use super::groups::{MOVE_PATIENCE, MOVE_PAUSE, ask_each, groups, sizes_at_once};
+use super::pages::{from_start, scan};
+use crate::actors::redis::caller::Caller;
+use crate::actors::router::{Mode, Target, trouble_reply};
+use crate::database::stored;
+use crate::kv::parse::Split;
+use crate::kv::scan::{PAGE_KEYS_MAX, pattern_in};
+use crate::kv::{Command, FLUSHED_MAX, Reply, ReplyError};
+use crate::limits;
+use crate::net::message::{Ask, Outcome, Work};
+use crate::shard::{BucketRange, bucket_of};
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+/// A group passes so many keys of other databases in one entry at most, while it serves nobody.
+const PASSED_MAX: u64 = 1_000_000;
+
+pub(super) async fn all(caller: &Caller) -> Result<Reply, Reply> {
+    flush(caller, Command::Flush).await
+}
+
+pub(super) async fn database(caller: &Caller) -> Result<Reply, Reply> {
+    let command = Command::FlushDatabase { database: caller.database };
+    // Without it there is one database.
+    if !command.is_known(caller.router.level()) {
+        return all(caller).await;
+    }
+    let (sizes, routing) = (sizes_at_once(caller).await?, caller.router.routing());
+    let is_slow = sizes.iter().any(|(group, sizes)| {
+        let own = sizes.get(usize::from(caller.database)).copied().unwrap_or(0);
+        let buckets = routing.as_ref().map_or(0, |routing| routing.table().bucket_count(*group));
+        passed(own, sizes.iter().sum::<u64>() - own, buckets) > PASSED_MAX
+    });
+    if is_slow { key_by_key(caller).await } else { flush(caller, command).await }
+}
+
+/// About how many keys of other databases the longest entry of a flush passes: those in the buckets of the keys that
+/// it forgets.
+fn passed(own: u64, others: u64, buckets: u32) -> u64 {
+    let if_sparse = others.saturating_mul(own) / u64::from(buckets.max(1));
+    let if_many = others.saturating_mul(FLUSHED_MAX) / own.max(FLUSHED_MAX);
+    if_sparse.min(if_many)
+}
+
+/// Removes what a scan finds, so that other clients get their turns.
+async fn key_by_key(caller: &Caller) -> Result<Reply, Reply> {
+    let count = u32::try_from(PAGE_KEYS_MAX).expect("a page is short");
+    let mut wanted = from_start(count, pattern_in(caller.database, None));
+    // Some keys may be gone.
+    let partly = |error| Split::trouble(&[Reply::Ok, error], true).map(Reply::from);
+    loop {
+        let page = scan(caller, wanted.clone()).await;
+        let page = page.map_err(|error| partly(error.clone()).unwrap_or(error))?;
+        let mut buckets = BTreeMap::<_, Vec<_>>::new();
+        for key in page.keys {
+            let Reply::Bulk(key) = key else { continue };
+            buckets.entry(bucket_of(&key)).or_default().push(stored(caller.database, &key));
+        }
+        let units = buckets.into_iter().map(|(bucket, keys)| {
+            let ask = Ask { command: Command::Del { keys }, session: None };
+            (Target::Bucket(bucket), Work::Keys(vec![ask]))
+        });
+        for one in caller.router.submit(units, Mode::Cluster).await {
+            let reply = match one.outcome {
+                Outcome::Done(mut replies) => replies.pop().unwrap_or(Reply::Nil),
+                trouble => trouble_reply(&trouble, one.hint.as_deref()),
+            };
+            partly(reply).map_or(Ok(()), Err)?;
+        }
+        if page.next == 0 {
+            return Ok(Reply::Ok);
+        }
+        wanted.cursor = page.next;
+    }
+}
+
+/// Each group forgets the keys that it serves. A bucket that is between two groups then is nobody's: all is
+/// done again until every bucket was somebody's, so that no key of before stays.
+async fn flush(caller: &Caller, command: Command) -> Result<Reply, Reply> {
+    let mut moved_on = Instant::now();
+    let speaks_for_all = caller.mode() == Mode::Cluster;
+    let mut flushed = Flushed::new();
+    // Once a round is done, an error of the next does not mean that nothing is.
+    let mut earlier = None;
+    loop {
+        let replies = ask_each(caller, groups(caller)?, command.clone()).await;
+        let all = Vec::from_iter(replies.iter().cloned().chain(earlier.replace(Reply::Ok)));
+        if let Some(error) = Split::trouble(&all, true) {
+            return Err(error.into());
+        }
+        if replies.iter().any(|reply| matches!(reply, Reply::Integer(_))) {
+            moved_on = Instant::now();
+            continue;
+        }
+        for reply in &replies {
+            let ranges = reply.decode::<Vec<BucketRange>>();
+            flushed.add(&ranges.map_err(|error| Reply::from(ReplyError::outcome_unknown(error)))?);
+        }
+        let left = flushed.left();
+        if left == 0 || !speaks_for_all {
+            return Ok(Reply::Ok);
+        }
+        if moved_on.elapsed() > MOVE_PATIENCE {
+            let why = format!("{left} buckets are between two groups: send it again");
+            return Err(ReplyError::outcome_unknown(why).into());
+        }
+        tokio::time::sleep(MOVE_PAUSE).await;
+    }
+}
+
+/// Of which buckets the keys were forgotten, by whichever group served them then.
+struct Flushed(Vec<bool>);
+
+impl Flushed {
+    fn new() -> Self {
+        Self(vec![false; usize::from(limits::BUCKETS)])
+    }
+
+    fn add(&mut self, ranges: &[BucketRange]) {
+        for bucket in ranges.iter().flat_map(|range| range.buckets()) {
+            if let Some(flushed) = self.0.get_mut(usize::from(bucket.0)) {
+                *flushed = true;
+            }
+        }
+    }
+
+    /// How many buckets nobody has served yet.
+    fn left(&self) -> usize {
+        self.0.iter().filter(|flushed| !**flushed).count()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::Bucket;
+
+    #[test]
+    fn other_keys_are_passed_where_a_small_database_is_spread_among_them() {
+        let passed = |own| passed(own, 20_000_000, limits::BUCKETS.into());
+        assert_eq!([0, 100, 50_000, 10_000_000].map(passed), [0, 122_070, 20_000_000, 200_000]);
+    }
+
+    #[test]
+    fn buckets_between_two_groups_are_left_until_somebody_has_served_them() {
+        let range = |first, last| BucketRange { first: Bucket(first), last: Bucket(last) };
+        let mut flushed = Flushed::new();
+        flushed.add(&[range(0, 99), range(200, limits::BUCKETS - 1)]);
+        flushed.add(&[range(0, 149), range(200, 299)]);
+        assert_eq!(flushed.left(), 50);
+        // No such buckets, whoever says so.
+        flushed.add(&[range(limits::BUCKETS, u16::MAX), range(9, 3)]);
+        assert_eq!(flushed.left(), 50);
+        flushed.add(&[range(150, 199)]);
+        assert_eq!(flushed.left(), 0);
+    }
+}

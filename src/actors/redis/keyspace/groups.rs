@@ -1,0 +1,143 @@
+//! The groups that a port speaks for: how they are asked, and how many keys they have.
+
+use crate::actors::redis::caller::Caller;
+use crate::actors::redis::standing;
+use crate::actors::router::{Mode, Target, trouble_reply};
+use crate::ids::GroupId;
+use crate::kv::parse::Split;
+use crate::kv::{Command, Reply, ReplyError};
+use crate::limits;
+use crate::net::message::{Ask, Outcome, Work};
+use crate::shard::{BucketRange, Table};
+use std::time::{Duration, Instant};
+
+/// FLUSHALL and DBSIZE wait so long for buckets that are between two groups, and look again so often.
+pub(super) const MOVE_PATIENCE: Duration = Duration::from_secs(5);
+pub(super) const MOVE_PAUSE: Duration = Duration::from_millis(10);
+
+pub(super) fn no_table() -> ReplyError {
+    ReplyError::new("CLUSTERDOWN", "the cluster has no table yet")
+}
+
+/// The data groups, except those without buckets that are out of reach: one that has left stays in the table.
+pub(super) fn all_groups(caller: &Caller, table: &Table) -> Vec<GroupId> {
+    let (needed, shared) = (table.needed_groups(), caller.router.shared());
+    let all = table.data_groups().map(|(group, _)| group);
+    all.filter(|group| needed.contains(group) || standing::reaches(&shared, *group)).collect()
+}
+
+/// The groups this port speaks for.
+pub(super) fn groups(caller: &Caller) -> Result<Vec<GroupId>, Reply> {
+    let Some(routing) = caller.router.routing() else {
+        return Err(no_table().into());
+    };
+    let here = caller.router.shared().node;
+    let all = routing.table().data_groups().map(|(group, _)| group);
+    Ok(match caller.mode() {
+        Mode::Cluster => all_groups(caller, routing.table()),
+        Mode::Here => all.filter(|group| caller.router.leader(*group) == Some(here)).collect(),
+    })
+}
+
+/// The reply of each group, errors among them.
+pub(super) async fn ask_each(
+    caller: &Caller,
+    groups: Vec<GroupId>,
+    command: Command,
+) -> Vec<Reply> {
+    let units = groups.into_iter().map(|group| {
+        let ask = Ask { command: command.clone(), session: None };
+        (Target::Group(group), Work::Keys(vec![ask]))
+    });
+    let settled = caller.router.submit(units, Mode::Cluster).await;
+    settled
+        .into_iter()
+        .map(|one| match one.outcome {
+            Outcome::Done(mut replies) => replies.pop().unwrap_or(Reply::Nil),
+            trouble => trouble_reply(&trouble, one.hint.as_deref()),
+        })
+        .collect()
+}
+
+/// The reply of each group, or the error of any.
+pub(super) async fn ask(
+    caller: &Caller,
+    groups: Vec<GroupId>,
+    command: Command,
+) -> Result<Vec<Reply>, Reply> {
+    let is_write = command.is_write();
+    let replies = ask_each(caller, groups, command).await;
+    match Split::trouble(&replies, is_write) {
+        Some(error) => Err(error.into()),
+        None => Ok(replies),
+    }
+}
+
+/// How many keys each group has that this port speaks for, by their database. A bucket that moves meanwhile may be
+/// counted by no group, or by two: then all are asked again.
+pub(in crate::actors::redis) async fn sizes(
+    caller: &Caller,
+) -> Result<Vec<(GroupId, Vec<u64>)>, Reply> {
+    if caller.mode() == Mode::Here || !Command::ServedSizes.is_known(caller.router.level()) {
+        return sizes_at_once(caller).await;
+    }
+    let began = Instant::now();
+    loop {
+        let groups = groups(caller)?;
+        let (mut served, mut sizes) = (Vec::new(), Vec::new());
+        for reply in ask(caller, groups.clone(), Command::ServedSizes).await? {
+            let counted = reply.decode::<(Vec<BucketRange>, Vec<u64>)>();
+            let (ranges, counts) = counted.map_err(|_| ReplyError::err("a malformed count"))?;
+            served.extend(ranges);
+            sizes.push(counts);
+        }
+        if has_each_once(served) {
+            return Ok(groups.into_iter().zip(sizes).collect());
+        }
+        if began.elapsed() > MOVE_PATIENCE {
+            return Err(ReplyError::not_done("buckets are between two groups").into());
+        }
+        tokio::time::sleep(MOVE_PAUSE).await;
+    }
+}
+
+fn has_each_once(mut ranges: Vec<BucketRange>) -> bool {
+    ranges.sort_unstable();
+    let behind = |next, range: &BucketRange| {
+        (range.first.0 == next).then_some(range.last.0.saturating_add(1))
+    };
+    ranges.iter().try_fold(0, behind) == Some(limits::BUCKETS)
+}
+
+/// The same, whichever buckets the groups serve.
+pub(super) async fn sizes_at_once(caller: &Caller) -> Result<Vec<(GroupId, Vec<u64>)>, Reply> {
+    let groups = groups(caller)?;
+    let is_known = Command::DbSizes.is_known(caller.router.level());
+    let command = if is_known { Command::DbSizes } else { Command::DbSize };
+    let count = |reply: &Reply| match reply {
+        Reply::Integer(count) => u64::try_from(*count).unwrap_or(0),
+        _ => 0,
+    };
+    let sizes = ask(caller, groups.clone(), command).await?.into_iter().map(|reply| match reply {
+        Reply::Array(counts) => counts.iter().map(count).collect(),
+        reply => vec![count(&reply)],
+    });
+    Ok(groups.into_iter().zip(sizes).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::Bucket;
+
+    #[test]
+    fn a_count_holds_if_no_bucket_is_missing_or_twice() {
+        let holds = |ranges: &[(u16, u16)]| {
+            let range = |&(first, last)| BucketRange { first: Bucket(first), last: Bucket(last) };
+            has_each_once(ranges.iter().map(range).collect())
+        };
+        assert!(holds(&[(100, 16_383), (0, 9), (10, 99)]));
+        assert!(!holds(&[]) && !holds(&[(0, 16_382)]) && !holds(&[(0, 9), (11, 16_383)]));
+        assert!(!holds(&[(0, 10), (10, 16_383)]) && !holds(&[(0, 16_383), (0, 16_383)]));
+    }
+}
