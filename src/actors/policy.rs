@@ -22,6 +22,8 @@ const DOUBT_MILLIS: u64 = 5_000;
 pub(crate) struct Policy {
     pub(crate) users: BTreeMap<String, User>,
     pub(crate) tuning: Tuning,
+    /// With which revision each user came to this node: one that was removed and made anew is another.
+    pub(crate) came: BTreeMap<String, u64>,
 }
 
 impl Policy {
@@ -57,7 +59,8 @@ impl Policy {
 
 impl Default for Policy {
     fn default() -> Self {
-        Self { users: [(DEFAULT_USER.into(), User::first())].into(), tuning: Tuning::default() }
+        let users = [(DEFAULT_USER.into(), User::first())].into();
+        Self { users, tuning: Tuning::default(), came: [(DEFAULT_USER.into(), 0)].into() }
     }
 }
 
@@ -114,7 +117,11 @@ impl Policies {
         known.stamp = Some(table.stamp());
         let settings = table.settings.clone().unwrap_or_default();
         if settings != known.settings {
-            (known.policy, known.settings) = (Arc::new(Policy::of(&settings)), settings);
+            let (mut policy, next) = (Policy::of(&settings), self.revision() + 1);
+            let came =
+                |name: &String| (name.clone(), *known.policy.came.get(name).unwrap_or(&next));
+            policy.came = policy.users.keys().map(came).collect();
+            (known.policy, known.settings) = (Arc::new(policy), settings);
             self.events.store(known.policy.tuning.events.bits(), Ordering::Relaxed);
             self.revision.fetch_add(1, Ordering::Release);
             self.changed.notify_one();

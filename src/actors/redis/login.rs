@@ -68,12 +68,13 @@ impl Login {
 
     /// Others are in force now. `false`: the client was in, and is no more.
     pub(super) fn renew(&mut self, policy: Arc<Policy>) -> bool {
-        self.policy = policy;
+        let before = std::mem::replace(&mut self.policy, policy);
         let Some(rights) = self.rights.take() else {
             self.reset();
             return true;
         };
-        let user = self.user(rights.user().as_bytes());
+        let is_same = before.came.get(rights.user()) == self.policy.came.get(rights.user());
+        let user = self.user(rights.user().as_bytes()).filter(|_| is_same);
         let user = user.filter(|user| self.shown.as_ref().is_none_or(|shown| shown.opens(user)));
         user.inspect(|user| self.take_rights(user)).is_some()
     }
@@ -109,10 +110,34 @@ impl Login {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::actors::policy::Policies;
+    use crate::shard::{Settings, Table, local_plan};
 
     fn policy(password: &str) -> Arc<Policy> {
         let user = User::first().after(&[format!(">{password}").into()]).unwrap();
         Arc::new(Policy { users: [(DEFAULT_USER.into(), user)].into(), ..Policy::default() })
+    }
+
+    #[test]
+    fn who_has_not_seen_its_user_go_and_come_again_is_out() {
+        let (policies, mut table) = (Policies::default(), Table::found(&local_plan(3, 1)).unwrap());
+        let mut set = |user: Option<User>| {
+            let (name, value) = Policy::setting("app", user);
+            let values = value.map(|value| (name, value)).into_iter().collect();
+            table.settings = Some(Arc::new(Settings { values, ..Settings::default() }));
+            table.version.0 += 1;
+            policies.adopt(&table);
+            policies.current()
+        };
+        let user = |password: &'static str| {
+            User::new(b"app").ok()?.after(&["on".into(), password.into()]).ok()
+        };
+        let mut login = Login::new(set(user(">old")), None);
+        assert!(login.log_in(b"app", b"old"));
+        login.confirm();
+        assert!(login.renew(set(user(">other"))));
+        set(None);
+        assert!(!login.renew(set(user(">new"))));
     }
 
     #[test]
