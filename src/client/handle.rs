@@ -5,22 +5,17 @@ use super::error::ClientError;
 use super::nodes::Nodes;
 use super::numbers::Numbers;
 use super::options::ClientOptions;
+use super::pace::Pace;
 use crate::codec;
 use crate::ids::TableVersion;
 use crate::kv::{Command, Reply, ReplyError};
+use crate::limits::{PIPELINE_COMMANDS_MAX, UNIT_BYTES_MAX};
 use crate::net::message::{AdminRequest, AdminResponse, Ask, TableAnswer};
 use crate::net::tls::{Identity, Role};
 use crate::time::UnixMillis;
 use bytes::Bytes;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use tokio::time::{Instant, sleep};
-
-/// How long the first attempt waits for its answer before another node is asked; it doubles with each
-/// attempt, so that large values on slow links get through as well.
-const PATIENCE: Duration = Duration::from_secs(2);
-/// The pause before a command is sent again; it doubles up to the second figure.
-const PAUSE: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(320));
 
 /// A client of a cluster; see the [module](super). Cloning gives another handle on the same session.
 #[derive(Clone)]
@@ -61,7 +56,7 @@ impl Client {
             numbers: Numbers::new(random),
             options,
         }));
-        match client.0.nodes.choose(None, options.timeout).await {
+        match client.0.nodes.choose(None, client.pace().left()).await {
             Ok(_) => Ok(client),
             Err(unreached) => Err(ClientError::Setup(unreached.reason)),
         }
@@ -77,14 +72,14 @@ impl Client {
         replies.pop().expect("one for each command")
     }
 
-    /// Carries out up to 1,024 commands that are sent together: what became of each. They may be carried out in
-    /// another order if some have to be sent again.
+    /// Carries out commands that are sent together: what became of each. They may be carried out in another order
+    /// if some have to be sent again.
+    ///
+    /// More than 1,024, or than 64 MiB, go in portions, each with the time of one call. Behind one for which that
+    /// was not enough, the rest is not done.
     pub async fn execute_all(&self, commands: Vec<Command>) -> Vec<Result<Reply, ClientError>> {
-        let life = UnixMillis(wall_millis().saturating_add(self.0.options.life_millis()));
-        // Whoever is dropped here is not waited for any more.
-        let mut numbered = Vec::new();
         let mut results = vec![None; commands.len()];
-        let mut open = Vec::with_capacity(commands.len());
+        let mut asks = Vec::with_capacity(commands.len());
         for (place, command) in commands.into_iter().enumerate() {
             // FUNCTION names a bucket in place of a key.
             let is_function = matches!(command, Command::Script(_)) && command.bucket().is_some();
@@ -93,43 +88,44 @@ impl Client {
                 results[place] = Some(Err(ClientError::Rejected(refusal)));
                 continue;
             }
-            let session = command.is_write().then(|| {
-                numbered.push(self.0.numbers.take(life));
-                numbered[numbered.len() - 1].session
-            });
-            open.push(Open { place, ask: Ask { command, session }, maybe_done: false });
+            asks.push(Open { place, ask: Ask { command, session: None }, maybe_done: false });
         }
-        if !open.is_empty() {
-            self.attempts(open, &mut results).await;
+        let mut rest = asks.into_iter();
+        while rest.len() > 0 {
+            let count = portion(rest.as_slice());
+            let mut open = Vec::from_iter(rest.by_ref().take(count));
+            let life = UnixMillis(wall_millis().saturating_add(self.0.options.life_millis()));
+            // Whoever is dropped here is not waited for any more.
+            let mut numbered = Vec::new();
+            for one in open.iter_mut().filter(|one| one.ask.command.is_write()) {
+                let number = self.0.numbers.take(life);
+                one.ask.session = Some(number.session);
+                numbered.push(number);
+            }
+            if let Err(reason) = self.attempts(&mut open, &mut results).await {
+                open.into_iter()
+                    .chain(&mut rest)
+                    .for_each(|one| one.give_up(&reason, &mut results));
+            }
         }
         results.into_iter().map(|result| result.expect("all are settled")).collect()
     }
 
-    /// Sends commands until all are settled or the time is over.
+    /// Sends commands until all are settled, or says why those that are left cannot be.
     async fn attempts(
         &self,
-        mut open: Vec<Open>,
+        open: &mut Vec<Open>,
         results: &mut [Option<Result<Reply, ClientError>>],
-    ) {
-        let Inner { nodes, options, .. } = &*self.0;
-        let deadline = Instant::now() + options.timeout;
-        let (mut patience, mut pause) = (PATIENCE, PAUSE.0);
-        let (mut avoid, mut trouble, mut frame) = (None, String::new(), frame_of(&open));
-        loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                let reason = late(options.timeout, &trouble);
-                return open.iter().for_each(|one| one.give_up(&reason, results));
-            }
-            match nodes.choose(avoid, left).await {
-                Err(unreached) if unreached.is_final => {
-                    return open.iter().for_each(|one| one.give_up(&unreached.reason, results));
-                }
+    ) -> Result<(), String> {
+        let (nodes, mut pace) = (&self.0.nodes, self.pace());
+        let (mut avoid, mut trouble, mut frame) = (None, String::new(), frame_of(open));
+        while !pace.left().is_zero() {
+            match nodes.choose(avoid, pace.left()).await {
+                Err(unreached) if unreached.is_final => return Err(unreached.reason),
                 Err(unreached) => trouble = unreached.reason,
                 Ok(node) => {
-                    let left = deadline.saturating_duration_since(Instant::now());
-                    let answer = nodes.request(node, frame.clone(), patience.min(left)).await;
-                    let verdicts = judge(answer, open.len());
+                    let answer = nodes.request(node, frame.clone(), pace.patience()).await;
+                    let verdicts = judge(answer.inspect_err(|it| pace.failed(it)), open.len());
                     let verdicts = verdicts.unwrap_or_else(|all| vec![all; open.len()]);
                     let (before, mut verdicts) = (open.len(), verdicts.into_iter());
                     avoid = None;
@@ -157,17 +153,22 @@ impl Client {
                         }
                     });
                     if open.is_empty() {
-                        return;
+                        return Ok(());
                     }
                     if open.len() < before {
-                        frame = frame_of(&open);
+                        frame = frame_of(open);
+                        pace.got_on();
                     }
-                    patience *= 2;
                 }
             }
-            sleep(pause.min(deadline.saturating_duration_since(Instant::now()))).await;
-            pause = (pause * 2).min(PAUSE.1);
+            pace.pause().await;
         }
+        Err(late(self.0.options.timeout, &trouble))
+    }
+
+    /// Of a call that begins now.
+    pub(super) fn pace(&self) -> Pace {
+        Pace::new(self.0.options.timeout)
     }
 
     /// What the certificate allows.
@@ -194,19 +195,17 @@ impl Client {
     pub async fn ask(&self, request: &AdminRequest) -> Result<AdminResponse, ClientError> {
         let Inner { nodes, options, .. } = &*self.0;
         let frame = Bytes::from(codec::encode(request));
-        let deadline = Instant::now() + options.timeout;
-        let (mut patience, mut pause, mut avoid, mut refusals) = (PATIENCE, PAUSE.0, None, 0);
+        let (mut pace, mut avoid, mut refusals) = (self.pace(), None, 0);
         loop {
-            let left = deadline.saturating_duration_since(Instant::now());
-            let trouble = match nodes.choose(avoid, left).await {
+            let trouble = match nodes.choose(avoid, pace.left()).await {
                 Err(unreached) if unreached.is_final => {
                     return Err(ClientError::Unanswered(unreached.reason));
                 }
                 Err(unreached) => unreached.reason,
                 Ok(node) => {
                     avoid = Some(node);
-                    let left = deadline.saturating_duration_since(Instant::now());
-                    match nodes.request(node, frame.clone(), patience.min(left)).await {
+                    let answer = nodes.request(node, frame.clone(), pace.patience()).await;
+                    match answer.inspect_err(|it| pace.failed(it)) {
                         Err(error) => error.to_string(),
                         Ok(frame) => match codec::decode(&frame) {
                             Ok(AdminResponse::Failed(reason)) if refusals + 1 < nodes.len() => {
@@ -222,12 +221,10 @@ impl Client {
                     }
                 }
             };
-            if Instant::now() >= deadline {
+            pace.pause().await;
+            if pace.left().is_zero() {
                 return Err(ClientError::Unanswered(late(options.timeout, &trouble)));
             }
-            patience *= 2;
-            sleep(pause).await;
-            pause = (pause * 2).min(PAUSE.1);
         }
     }
 }
@@ -250,6 +247,16 @@ impl Open {
             ClientError::NotDone(reason)
         }));
     }
+}
+
+/// How many of these a node takes at once; the first in any case.
+fn portion(open: &[Open]) -> usize {
+    let mut bytes = 0;
+    let fitting = open.iter().take(PIPELINE_COMMANDS_MAX).take_while(|one| {
+        bytes += one.ask.bytes();
+        bytes <= UNIT_BYTES_MAX
+    });
+    fitting.count().max(1)
 }
 
 /// A node that is well says nothing either while a group has no leader.

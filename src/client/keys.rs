@@ -7,10 +7,6 @@ use crate::kv::{Command, Condition, Expiry, Reply};
 use crate::shard::bucket_of;
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use tokio::task::JoinSet;
-
-/// Deletes of one call that are under way at the same time.
-const DELETES_MAX: usize = 32;
 
 impl Client {
     /// The value of a key, if it is there.
@@ -55,11 +51,10 @@ impl Client {
         count(self.execute(Command::Append { key: copy(key), value: copy(value) }).await?)
     }
 
-    /// Removes keys; gives how many were there. Keys of one bucket go together, buckets on their own: after
-    /// an error some may be gone.
+    /// Removes keys; gives how many were there. Keys of one bucket go together, buckets on their own.
     ///
     /// # Errors
-    /// The first one; see [`ClientError`].
+    /// See [`ClientError`]. If only some could be removed, the outcome counts as unknown.
     pub async fn del(
         &self,
         keys: impl IntoIterator<Item = impl AsRef<[u8]>>,
@@ -68,22 +63,27 @@ impl Client {
         for key in keys {
             buckets.entry(bucket_of(key.as_ref())).or_default().push(copy(key));
         }
-        let mut waiting = buckets.into_values();
-        let mut running = JoinSet::new();
-        let mut removed = 0;
-        loop {
-            while running.len() < DELETES_MAX
-                && let Some(keys) = waiting.next()
-            {
-                let client = self.clone();
-                running.spawn(async move { client.execute(Command::Del { keys }).await });
-            }
-            match running.join_next().await {
-                None => return Ok(removed),
-                Some(Ok(reply)) => removed += count(reply?)?,
-                Some(Err(error)) => return Err(ClientError::OutcomeUnknown(error.to_string())),
-            }
+        let deletes = buckets.into_values().map(|keys| Command::Del { keys });
+        removed(self.execute_all(deletes.collect()).await)
+    }
+}
+
+/// What the deletes of one call come to.
+fn removed(results: Vec<Result<Reply, ClientError>>) -> Result<u64, ClientError> {
+    let (mut removed, mut refusal) = (0, None);
+    for result in results {
+        match result.and_then(count) {
+            Ok(keys) => removed += keys,
+            Err(unknown @ ClientError::OutcomeUnknown(_)) => return Err(unknown),
+            Err(error) => refusal = refusal.or(Some(error)),
         }
+    }
+    match refusal {
+        None => Ok(removed),
+        Some(error) if removed > 0 => {
+            Err(ClientError::OutcomeUnknown(format!("{removed} were removed; of others: {error}")))
+        }
+        Some(error) => Err(error),
     }
 }
 
@@ -102,4 +102,22 @@ fn count(reply: Reply) -> Result<u64, ClientError> {
 fn unexpected(reply: &Reply) -> ClientError {
     let text: String = format!("{reply:?}").chars().take(80).collect();
     ClientError::OutcomeUnknown(format!("an answer that does not fit the command: {text}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn deletes_are_not_done_only_if_none_of_them_may_have_removed_a_key() {
+        let keys = |count| Ok(Reply::Integer(count));
+        let (not_done, unknown) = (ClientError::NotDone, ClientError::OutcomeUnknown);
+        let refused = || Err(not_done("busy".into()));
+        assert_eq!(removed(vec![keys(2), keys(0), keys(1)]), Ok(3));
+        assert_eq!(removed(vec![keys(0), refused()]), Err(not_done("busy".into())));
+        let partly = unknown("2 were removed; of others: not done: busy".into());
+        assert_eq!(removed(vec![refused(), keys(2)]), Err(partly));
+        let lost = unknown("lost".into());
+        assert_eq!(removed(vec![refused(), Err(lost.clone())]), Err(lost));
+    }
 }

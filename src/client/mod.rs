@@ -36,7 +36,7 @@
 //! # }
 //! ```
 //!
-//! Must be used on a tokio runtime with time and I/O. Not here: caching of any kind, and batches.
+//! Must be used on a tokio runtime with time and I/O. Not here: caching of any kind.
 
 mod attempt;
 mod error;
@@ -45,6 +45,7 @@ mod keys;
 mod nodes;
 mod numbers;
 mod options;
+mod pace;
 mod scan;
 
 pub use error::ClientError;

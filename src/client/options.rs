@@ -6,7 +6,7 @@ use std::time::Duration;
 /// How a client behaves. `Default` is meant for a LAN.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClientOptions {
-    /// How long one call may take, with all its retries.
+    /// How long one call may take, with all its retries; of very many commands, each portion.
     pub timeout: Duration,
     /// How long the groups remember a write so that a retry of it is recognised, from the moment it is
     /// first sent. Between `timeout` and the nodes' own bound, whatever is asked for: a retry that comes

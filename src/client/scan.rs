@@ -16,15 +16,9 @@ use crate::net::tls::Role;
 use crate::shard::{Bounds, BucketRange};
 use bytes::Bytes;
 use std::collections::VecDeque;
-use std::time::Duration;
-use tokio::time::{Instant, sleep};
 
-/// How long a page that no leader could give is asked for again.
-const PATIENCE: Duration = Duration::from_secs(10);
 /// The first data group; there always is one.
 const FIRST: GroupId = GroupId(1);
-/// The pause between two such questions.
-const PAUSE: Duration = Duration::from_millis(100);
 
 /// A scan under way.
 #[derive(Debug)]
@@ -85,7 +79,7 @@ impl Scan {
     }
 
     async fn page(&self, request: &AdminRequest) -> Result<(u64, Vec<Bytes>), ClientError> {
-        let deadline = Instant::now() + PATIENCE;
+        let mut pace = self.client.pace();
         loop {
             let AdminResponse::Executed(outcomes) = self.client.ask(request).await? else {
                 return Err(ClientError::Unanswered(
@@ -94,14 +88,14 @@ impl Scan {
             };
             match outcomes.into_iter().next() {
                 Some(Outcome::Done(replies)) => return read(replies),
-                Some(Outcome::NotDone(refusal)) if Instant::now() >= deadline => {
+                Some(Outcome::NotDone(refusal)) if pace.left().is_zero() => {
                     return Err(ClientError::Unanswered(refusal.to_string()));
                 }
-                Some(Outcome::Unknown) if Instant::now() >= deadline => {
+                Some(Outcome::Unknown) if pace.left().is_zero() => {
                     return Err(ClientError::Unanswered("nobody has answered in time".into()));
                 }
                 None => return Err(ClientError::Unanswered("an empty answer".into())),
-                Some(Outcome::NotDone(_) | Outcome::Unknown) => sleep(PAUSE).await,
+                Some(Outcome::NotDone(_) | Outcome::Unknown) => pace.pause().await,
             }
         }
     }

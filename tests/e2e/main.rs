@@ -78,6 +78,7 @@ mod moves_history;
 mod moves_seen;
 mod moves_size;
 mod multi_key;
+mod native;
 mod observers;
 mod published;
 mod queues;

@@ -1,4 +1,5 @@
-//! Commands of native clients, each on its own, to the group of its key.
+//! Commands of native clients, to the groups of their keys: each write on its own, and the reads
+//! for one group together, so that their replies have one bound.
 //!
 //! These clients number their writes themselves, and say by their own clocks until when a write may
 //! be sent again. A group judges that by its own time, which may be hours away from all clocks:
@@ -9,19 +10,24 @@ use crate::actors::rounds::Round;
 use crate::actors::router::{Mode, Router, Target};
 use crate::kv::{News, Reply, ReplyError, refused_by_time};
 use crate::limits;
-use crate::net::message::{AdminResponse, Ask, Outcome, Work};
+use crate::net::message::{AdminResponse, Ask, Outcome, Refusal, Work};
 use crate::time::UnixMillis;
+use std::collections::BTreeMap;
 
 /// Up to this feature level, clients see to it themselves that the cluster knows their commands.
 const CHECKED_BY_CLIENTS: u32 = 6;
+/// A frame, but for the wrapping of all outcomes.
+const REPLIES_BYTES_MAX: usize = limits::FRAME_BYTES_MAX - 64 * limits::PIPELINE_COMMANDS_MAX;
 
 /// Answers with an outcome for each.
 pub(super) async fn execute(router: &Router, asks: Vec<Ask>) -> AdminResponse {
     if asks.len() > limits::PIPELINE_COMMANDS_MAX {
         return AdminResponse::Failed("too many commands at once".into());
     }
-    let mut units = Vec::with_capacity(asks.len());
-    for ask in asks {
+    let mut outcomes = vec![Outcome::Unknown; asks.len()];
+    let (mut units, mut places): (Vec<(Target, Work)>, Vec<Vec<usize>>) = Default::default();
+    let mut reading = BTreeMap::new();
+    for (place, ask) in asks.into_iter().enumerate() {
         let Some(bucket) = ask.command.bucket() else {
             return AdminResponse::Failed("a command without a key".into());
         };
@@ -31,8 +37,26 @@ pub(super) async fn execute(router: &Router, asks: Vec<Ask>) -> AdminResponse {
             let text = "the cluster does not have this command before `eraftctl upgrade`";
             return AdminResponse::Failed(text.into());
         }
-        units.push((Target::Bucket(bucket), Work::Keys(vec![ask])));
+        let group = router.group_of(bucket).filter(|_| !ask.command.is_write());
+        let unit = group.map_or(units.len(), |group| *reading.entry(group).or_insert(units.len()));
+        if let Some((_, Work::Keys(reads))) = units.get_mut(unit) {
+            reads.push(ask);
+            places[unit].push(place);
+        } else {
+            units.push((Target::Bucket(bucket), Work::Keys(vec![ask])));
+            places.push(vec![place]);
+        }
     }
+    for (outcome, places) in carry_out(router, units).await.into_iter().zip(places) {
+        for (outcome, place) in apart(outcome, places.len()).into_iter().zip(places) {
+            outcomes[place] = outcome;
+        }
+    }
+    fit(&mut outcomes);
+    AdminResponse::Executed(outcomes)
+}
+
+async fn carry_out(router: &Router, units: Vec<(Target, Work)>) -> Vec<Outcome> {
     let mut outcomes = submit(router, units.clone()).await;
     let clock = router.clock();
     let (places, again): (Vec<usize>, Vec<_>) = units
@@ -47,7 +71,33 @@ pub(super) async fn execute(router: &Router, asks: Vec<Ask>) -> AdminResponse {
             outcomes[place] = outcome;
         }
     }
-    AdminResponse::Executed(outcomes)
+    outcomes
+}
+
+/// The outcome of each of a unit's commands. A read that found no room behind others is sent again.
+fn apart(outcome: Outcome, commands: usize) -> Vec<Outcome> {
+    let Outcome::Done(replies) = outcome else { return vec![outcome; commands] };
+    let own = |(place, reply): (usize, Reply)| {
+        if place > 0 && reply.is_too_large() {
+            Outcome::NotDone(Refusal::Busy)
+        } else {
+            Outcome::Done(vec![reply])
+        }
+    };
+    replies.into_iter().enumerate().map(own).collect()
+}
+
+/// Leaves out replies for which the answer's one frame has no room. Their clients ask again; those
+/// of writes are kept by their sessions.
+fn fit(outcomes: &mut [Outcome]) {
+    let mut room = REPLIES_BYTES_MAX;
+    for outcome in outcomes {
+        let Outcome::Done(replies) = outcome else { continue };
+        match room.checked_sub(replies.iter().map(Reply::bytes).sum()) {
+            Some(left) => room = left,
+            None => *outcome = Outcome::Unknown,
+        }
+    }
 }
 
 async fn submit(router: &Router, units: Vec<(Target, Work)>) -> Vec<Outcome> {
@@ -98,6 +148,17 @@ mod tests {
     use super::*;
     use crate::kv::{Command, SessionRef};
     use bytes::Bytes;
+
+    #[test]
+    fn replies_that_find_no_room_are_asked_for_again() {
+        let too_large = || Reply::from(ReplyError::reply_too_large());
+        let told = apart(Outcome::Done(vec![too_large(), too_large()]), 2);
+        assert_eq!(told, [Outcome::Done(vec![too_large()]), Outcome::NotDone(Refusal::Busy)]);
+        let half = Outcome::Done(vec![Reply::Bulk(vec![0; limits::FRAME_BYTES_MAX / 2].into())]);
+        let mut outcomes = [half.clone(), half.clone(), Outcome::Done(vec![Reply::Ok])];
+        fit(&mut outcomes);
+        assert!(outcomes == [half, Outcome::Unknown, Outcome::Done(vec![Reply::Ok])]);
+    }
 
     #[test]
     fn what_the_group_finds_too_old_and_the_clocks_do_not_lives_as_long_as_was_meant() {

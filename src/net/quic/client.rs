@@ -24,6 +24,9 @@ use tokio::time::{Instant, timeout, timeout_at};
 
 /// The name asked for when it is not known which node will answer; no certificate is held against it.
 const ANY_NODE: &str = "node.eraft";
+/// Larger requests are written one after the other, bytes. Of the others as many as may be open fill half of a
+/// node's smallest window.
+const SMALL_BYTES_MAX: usize = 32 * 1024;
 
 /// Why there is no client.
 #[derive(Debug, thiserror::Error)]
@@ -111,6 +114,9 @@ pub struct Client {
     /// One per address family, made when needed.
     quinn: [Mutex<Option<quinn::Endpoint>>; 2],
     standing: Mutex<Option<Connected>>,
+    /// A node reads only so many bytes of requests at a time. Those that wait there fill the connection's window,
+    /// so that the rest of those that it has begun to read would never come.
+    writing: Mutex<()>,
 }
 
 impl Client {
@@ -137,6 +143,7 @@ impl Client {
             dialing,
             quinn: [Mutex::new(None), Mutex::new(None)],
             standing: Mutex::new(None),
+            writing: Mutex::new(()),
         })
     }
 
@@ -218,6 +225,8 @@ impl Client {
     /// Sends a whole request. Whatever error this gives, or if it is dropped: the node did not get all
     /// of it.
     async fn send(&self, frame: Bytes) -> Result<(FrameStream, Connection), RequestError> {
+        let _turn =
+            if frame.len() > SMALL_BYTES_MAX { Some(self.writing.lock().await) } else { None };
         let mut last = None;
         // A connection that stood may turn out to be dead; a second one is fresh.
         for _ in 0..2 {
