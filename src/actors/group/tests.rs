@@ -208,6 +208,18 @@ fn a_leader_keeps_log_for_a_follower_that_is_away() {
     assert_eq!(bench.compacted, Some(bench.applied));
 }
 
+#[test]
+fn of_small_entries_only_so_many_are_kept() {
+    let mut bench = Bench::new();
+    (0..60_000).for_each(|unit| bench.send(unit, set(1)));
+    (0..200).for_each(|_| bench.handle(Event::Tick));
+    for (worth, kept) in [(4096 * 55_000, 55_000), (0, 50_000)] {
+        bench.driver.set_log_worth(worth);
+        bench.handle(Event::StatePersisted(bench.applied));
+        assert_eq!(bench.compacted, Some(Index(bench.applied.0 - kept)));
+    }
+}
+
 /// One that takes a snapshot only answers heartbeats, and needs all that is written meanwhile.
 #[test]
 fn a_leader_keeps_log_for_a_follower_that_is_heard_as_long_as_that_is_worth_it() {

@@ -49,6 +49,8 @@ pub struct Log<D: Disk> {
     pub(super) batch: Batch,
     /// Segments that are given up but still read by somebody.
     pub(super) retiring: Vec<Arc<Segment<D::File>>>,
+    /// The life of the head when the log began to rest, if it does.
+    pub(super) rests_since: Option<u64>,
     /// Files whose header cannot be read.
     pub(super) unreadable: Vec<PathBuf>,
     /// A write or a sync has failed: nothing is certain any more.
@@ -64,6 +66,7 @@ impl<D: Disk> Log<D> {
     pub fn write(&mut self, batch: &[LogWrite]) -> Result<BatchStats, LogError> {
         self.usable()?;
         self.check(batch)?;
+        self.rests_since = None;
         self.batch.clear();
         for write in batch {
             self.batch.put_write(write);

@@ -59,9 +59,11 @@ impl<D: Disk> Log<D> {
     pub fn pack(&mut self) -> Result<(), LogError> {
         self.usable()?;
         let begun = Instant::now();
+        let last = *self.rests_since.get_or_insert(self.head.life());
         while begun.elapsed() < PACK_TIME {
             let lives = self.reclaimable(1, SLACK_SEGMENTS_AT_REST);
-            if lives.is_empty() {
+            // Copies have headers and gaps too, and get no smaller by being copied again.
+            if lives.first().is_none_or(|oldest| *oldest > last) {
                 break;
             }
             self.reclaim(&lives)?;

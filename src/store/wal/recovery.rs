@@ -90,6 +90,7 @@ impl<D: Disk> Log<D> {
             synced_through: next_number - 1,
             batch: Batch::default(),
             retiring: Vec::new(),
+            rests_since: None,
             unreadable,
             failed: false,
         };

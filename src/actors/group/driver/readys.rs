@@ -14,6 +14,9 @@ use crate::time::MonoMillis;
 
 /// A log that is longer than `LOG_KEPT_BYTES_MAX` has so many entries at most: the place of each is in memory.
 const LOG_ENTRIES_MAX: u64 = 1_000_000;
+/// For the same reason the floor has so many at most, or one for so many bytes of what a snapshot would carry.
+const FLOOR_ENTRIES_MAX: u64 = 50_000;
+const STATE_BYTES_PER_FLOOR_ENTRY: u64 = 4096;
 
 impl Driver {
     pub(super) fn carry_out(&mut self, ready: &mut Ready, now: MonoMillis, out: &mut Effects) {
@@ -175,7 +178,9 @@ impl Driver {
         let (must_go, known) =
             (self.log.index_before(limits::LOG_KEPT_BYTES_MAX), self.memberships.known_from());
         if self.log_floor > 0 {
+            let entries = FLOOR_ENTRIES_MAX.max(self.log_worth / STATE_BYTES_PER_FLOOR_ENTRY);
             let floor = self.log.index_before(self.log_floor).unwrap_or_default();
+            let floor = floor.max(Index(status.last.0.saturating_sub(entries)));
             // A replica that is restarted often never gets a whole floor behind what is known.
             through = through.min(if must_go.is_some() { floor.max(known) } else { floor });
         }

@@ -57,6 +57,27 @@ fn a_quiet_group_outlives_the_segments_that_it_was_written_to() {
 }
 
 #[test]
+fn a_log_that_rests_is_packed_once() {
+    let (disk, mut model) = (SimDisk::new(), Model::default());
+    let mut log = open(&disk).0;
+    // Their headers take more than the log's slack.
+    for first in (1..=6_000).step_by(100) {
+        let batch = Vec::from_iter((first..first + 100).map(|at| append(1, vec![entry(at, 1, 8)])));
+        log.write(&batch).expect("writes");
+        batch.iter().for_each(|write| model.apply(write));
+    }
+    let rested = log.head.life();
+    while log.shared.look().segments.keys().next() <= Some(&rested) {
+        log.pack().expect("packs");
+    }
+    let packed = log.next_number;
+    log.pack().expect("packs");
+    assert_eq!(log.next_number, packed, "it goes on copying");
+    let (log, recovered) = open(&disk.crash(Crash::Drop));
+    assert_eq!(Model::of(&log, &recovered), model);
+}
+
+#[test]
 fn who_a_replica_is_lasts_until_it_dies() {
     let era = |number| Era { number, mark: 3 };
     let (disk, mut model) = (SimDisk::new(), Model::default());
