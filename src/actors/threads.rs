@@ -465,6 +465,10 @@ impl ApplySink for NodeSink {
         }
     }
 
+    fn keeps_any(&self) -> bool {
+        !self.waiting.is_empty()
+    }
+
     fn piece(
         &mut self,
         asker: (ReplyTo, UnitId),

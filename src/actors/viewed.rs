@@ -21,19 +21,25 @@ impl Viewed {
     pub(super) fn has_failed(&self) -> bool {
         self.has_failed.get()
     }
+
+    fn fail(&self, error: impl std::fmt::Display) {
+        if !self.has_failed.replace(true) {
+            tracing::error!("a row cannot be read: {error}");
+        }
+    }
 }
 
 impl Rows for Viewed {
     fn get(&self, key: &[u8]) -> Option<Bytes> {
-        self.view.get(key).unwrap_or_else(|_| {
-            self.has_failed.set(true);
+        self.view.get(key).unwrap_or_else(|error| {
+            self.fail(error);
             None
         })
     }
 
     fn range(&self, from: &[u8], to: &[u8], each: &mut dyn FnMut(&[u8], &[u8]) -> bool) {
-        if self.view.range(from, to, each).is_err() {
-            self.has_failed.set(true);
+        if let Err(error) = self.view.range(from, to, each) {
+            self.fail(error);
         }
     }
 

@@ -27,6 +27,8 @@ use reads::not_read;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
+/// Between two tries of what the state thread had no room for, milliseconds.
+const PUMP_MILLIS: u64 = 5;
 /// Rows wait this long for others, milliseconds, before they are written to the store: they are in the
 /// log already, and rows written again meanwhile are written once.
 const FREEZE_MILLIS: u64 = 500;
@@ -180,7 +182,9 @@ impl<S: ApplySink> Applier<S> {
             .then(|| self.freeze_millis().saturating_sub(now.since(self.frozen_at)).max(1));
         let looks = self.groups.values().filter_map(|hosted| hosted.waiting.next_look());
         let look = looks.min().map(|at| at.0.saturating_sub(now.0).max(1));
-        [freeze, look, self.overlay.has_removed().then_some(1)].into_iter().flatten().min()
+        // The room may be taken by another apply thread, of whose work this one never hears.
+        let pump = self.sink.keeps_any().then_some(PUMP_MILLIS);
+        [freeze, look, pump, self.overlay.has_removed().then_some(1)].into_iter().flatten().min()
     }
 
     /// The thread has failed, and the applier must not be used any more.

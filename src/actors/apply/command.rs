@@ -267,6 +267,10 @@ pub trait ApplySink: Send {
     fn submit(&mut self, command: Command);
     /// Called once a turn: try again what the state thread had no room for.
     fn pump(&mut self);
+    /// Whether there is any such thing.
+    fn keeps_any(&self) -> bool {
+        false
+    }
     /// A piece of a long reply is wanted, which is answered when it is there. What is returned has to be called
     /// with a view of everything applied so far.
     fn piece(&mut self, _: (ReplyTo, UnitId), _: Source, _: Wanted) -> Option<OnView> {

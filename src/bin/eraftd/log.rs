@@ -41,8 +41,6 @@ pub(crate) fn start(filter: &str, format: Format) -> Result<Box<dyn LogFilter>, 
         let text = printable(format!("{value:?}").as_bytes(), Lines::Joined);
         match field.name() {
             "message" => write!(writer, "{text}"),
-            // Where an event of the crate `log` comes from; that is said already.
-            name if name.starts_with("log.") => Ok(()),
             name => write!(writer, "{name}={text}"),
         }
     });
@@ -55,6 +53,9 @@ pub(crate) fn start(filter: &str, format: Format) -> Result<Box<dyn LogFilter>, 
     };
     let (filter, handle) = reload::Layer::new(filter);
     tracing_subscriber::registry().with(lines.with_filter(filter)).init();
+    if log::set_logger(&StoreErrors).is_ok() {
+        log::set_max_level(log::LevelFilter::Error);
+    }
     if let Some(word) = mistyped {
         tracing::warn!("--log: {word:?} is none of error, warn, info, debug, trace; info is taken");
     }
@@ -77,6 +78,24 @@ fn at_start(given: &str) -> Result<(Targets, Option<&str>), Trouble> {
 /// A mistyped level would be taken for a module, and silence all others.
 fn has_level(part: &str) -> bool {
     part.contains('=') || !part.is_empty() && part.parse::<LevelFilter>().is_ok()
+}
+
+/// What the state store's own threads meet is told only here: its callers learn no more than "poisoned". Other
+/// crates that use `log` would tell what strangers send.
+struct StoreErrors;
+
+impl log::Log for StoreErrors {
+    fn enabled(&self, about: &log::Metadata<'_>) -> bool {
+        ["fjall", "lsm_tree"].iter().any(|name| about.target().starts_with(name))
+    }
+
+    fn log(&self, record: &log::Record<'_>) {
+        if self.enabled(record.metadata()) {
+            tracing::error!("the state store: {}", record.args());
+        }
+    }
+
+    fn flush(&self) {}
 }
 
 struct Live(reload::Handle<Targets, Registry>);

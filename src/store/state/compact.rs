@@ -25,6 +25,7 @@ use ::fjall::compaction::Leveled;
 use lsm_tree::TableId;
 use std::collections::BTreeMap;
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, SyncSender, channel, sync_channel};
 use std::sync::{Arc, OnceLock};
@@ -99,7 +100,12 @@ impl Compactor {
         let thread = std::thread::Builder::new().name("compact".to_string()).spawn(move || {
             come_last();
             let (shared, round, is_full) = (&*its, None, false);
-            Worker { tables, whole_bytes_max, shared, round, is_full }.run(&woken, &busy);
+            let work =
+                || Worker { tables, whole_bytes_max, shared, round, is_full }.run(&woken, &busy);
+            // Else writes would wait for room for ever.
+            if catch_unwind(AssertUnwindSafe(work)).is_err() {
+                let _ = shared.failure.set("the compaction thread panicked".into());
+            }
         })?;
         Ok(Self { wake: Some(wake), shared, threads: vec![thread, trickler] })
     }

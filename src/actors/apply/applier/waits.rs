@@ -5,7 +5,7 @@ use super::super::told::Name;
 #[cfg(doc)]
 use super::super::waiting::Waiting;
 use super::Applier;
-use crate::actors::apply::ApplySink;
+use crate::actors::apply::command::{ApplySink, Failure};
 use crate::actors::group::event::ConfirmedRead;
 use crate::ids::GroupId;
 use crate::kv::{Command, Reply, Words};
@@ -44,6 +44,14 @@ impl<S: ApplySink> Applier<S> {
             hosted.waiting.stir(words.sources().cloned());
             self.with_news.insert(group);
         }
+        self.fail_if_unread(group);
+    }
+
+    /// A row that a rehearsal could not read would else be laid at the door of the next group.
+    fn fail_if_unread(&mut self, group: GroupId) {
+        if let (Some(error), Some(hosted)) = (self.overlay.take_error(), self.groups.get(&group)) {
+            self.fail(group, hosted.generation, Failure::Other(format!("a read: {error}")));
+        }
     }
 
     /// Tells those who wait what has come for them.
@@ -67,6 +75,7 @@ impl<S: ApplySink> Applier<S> {
         }
         self.unlisten(group);
         self.tell(called, &SOMETHING);
+        self.fail_if_unread(group);
     }
 
     /// Changes of keys at which nobody waits any more ring no bells.
