@@ -12,13 +12,13 @@ use crate::actors::process;
 use crate::actors::shared::Shared;
 use crate::actors::supervision::{Restarts, guarded};
 use crate::limits;
-use crate::store::home::{Home, free_bytes};
+use crate::store::home::{Home, RESERVE_FROM_BYTES, free_bytes};
 use crate::store::state::{Command, StateHandle};
 use crate::time::MonoMillis;
 use actix::prelude::*;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// Between two looks at the disk, while it may fill up soon …
@@ -201,7 +201,7 @@ pub(super) struct GcSeed {
     /// Which prefixes of rows are alive.
     pub live: Arc<crate::actors::apply::Live>,
     /// The data directory.
-    pub home: Arc<Mutex<Home>>,
+    pub home: Arc<Home>,
     /// Its path.
     pub dir: PathBuf,
 }
@@ -232,7 +232,10 @@ impl GcWorker {
         if !is_time && self.free > NEAR_BYTES {
             return;
         }
-        self.free = free_bytes(&self.seed.dir);
+        let before = std::mem::replace(&mut self.free, free_bytes(&self.seed.dir));
+        if before <= RESERVE_FROM_BYTES && self.free > RESERVE_FROM_BYTES {
+            self.beside(Home::fill_reserve);
+        }
         self.seed.shared.disk.room.store(self.free.saturating_sub(limits::DISK_LOW_BYTES), Relaxed);
         self.seed.shared.disk.scant.store(self.free < SCANT_BYTES, Relaxed);
         if is_time {
@@ -290,7 +293,6 @@ impl GcWorker {
             Room::None => Some(0),
         };
         shared.watch().own_room(low, append_max);
-        let home = self.seed.home.lock().unwrap_or_else(PoisonError::into_inner);
         let dir = self.seed.dir.display();
         match room {
             Room::Little | Room::None => {
@@ -300,7 +302,7 @@ impl GcWorker {
                      them; free some space, delete keys, or drain this node",
                     if room == Room::None { "full" } else { "almost full" }
                 );
-                home.release_reserve();
+                self.beside(Home::release_reserve);
             }
             Room::Low if was_low => tracing::info!(%dir, "the disk has some room: replicas go on"),
             Room::Low => {
@@ -310,11 +312,14 @@ impl GcWorker {
                      taken, and leads go to nodes with room; free some space"
                 );
             }
-            Room::Ample => {
-                tracing::info!(%dir, "the disk has room again: all writes are taken");
-                home.fill_reserve();
-            }
+            Room::Ample => tracing::info!(%dir, "the disk has room again: all writes are taken"),
         }
+    }
+
+    /// Changes the data directory on another thread: the disk may keep it waiting.
+    fn beside(&self, change: fn(&Home)) {
+        let home = self.seed.home.clone();
+        tokio::task::spawn_blocking(move || change(&home));
     }
 }
 

@@ -9,8 +9,8 @@ use crate::age::{Memory, Reach};
 use crate::ids::NodeId;
 use crate::net::message::{AGES_PROTOCOL, PeerMessage};
 use crate::store::home::{Home, HomeError};
+use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -50,7 +50,7 @@ pub(super) fn tell(shared: &Shared, peer: NodeId, ages: Memory) {
 
 /// Tells the peers how far this node's disk has come, and which processes it has heard of; keeps
 /// that on disk.
-pub(super) async fn remember(shared: Arc<Shared>, home: Arc<Mutex<Home>>) {
+pub(super) async fn remember(shared: Arc<Shared>, home: Arc<Home>) {
     let (mut told, mut heard) = (Reach::default(), 0);
     let (mut earlier, mut looked_at) = (shared.ages().others().clone(), Instant::now());
     loop {
@@ -88,14 +88,11 @@ pub(super) async fn remember(shared: Arc<Shared>, home: Arc<Mutex<Home>>) {
 }
 
 async fn keep(
-    home: &Arc<Mutex<Home>>,
+    home: &Arc<Home>,
     write: impl FnOnce(&Home) -> Result<(), HomeError> + Send + 'static,
 ) {
     let home = home.clone();
-    let kept = tokio::task::spawn_blocking(move || {
-        write(&home.lock().unwrap_or_else(PoisonError::into_inner))
-    });
-    if let Ok(Err(error)) = kept.await {
+    if let Ok(Err(error)) = tokio::task::spawn_blocking(move || write(&home)).await {
         tracing::warn!("how far disks had come is not kept: {error}");
     }
 }

@@ -30,6 +30,7 @@ use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// What is in a data directory. A directory that holds anything else is not ours alone: its mode stays.
 const NAMES: [&str; 12] = [
@@ -46,6 +47,9 @@ const NAMES: [&str; 12] = [
     "state",
     "lost+found",
 ];
+
+/// With more free bytes than these the reserve is made.
+pub const RESERVE_FROM_BYTES: u64 = limits::DISK_LOW_BYTES + 2 * limits::DISK_RESERVE_BYTES;
 
 /// Why a data directory cannot be used.
 #[derive(Debug, thiserror::Error)]
@@ -98,12 +102,16 @@ pub struct HomeIdentity {
 }
 
 /// An open data directory; closing it gives the lock back.
+///
+/// Who asks for its plan, table or cluster never waits for the disk.
 #[derive(Debug)]
 pub struct Home {
     dir: PathBuf,
     identity: HomeIdentity,
-    plan: Option<InitPlan>,
-    table: Option<Table>,
+    plan: OnceLock<InitPlan>,
+    table: Mutex<Option<Arc<Table>>>,
+    /// Held while a file is written that several threads may want to write.
+    writing: Mutex<()>,
     _lock: Flock<File>,
 }
 
@@ -157,9 +165,9 @@ impl Home {
                 identity
             }
         };
-        let plan = read(&dir.join("cluster"))?;
-        let table = Self::read_table(dir)?;
-        let home = Self { dir: dir.to_owned(), identity, plan, table, _lock: lock };
+        let plan = read::<InitPlan>(&dir.join("cluster"))?.map(OnceLock::from).unwrap_or_default();
+        let (table, writing) = (Mutex::new(Self::read_table(dir)?.map(Arc::new)), Mutex::new(()));
+        let home = Self { dir: dir.to_owned(), identity, plan, table, writing, _lock: lock };
         home.fill_reserve();
         Ok(home)
     }
@@ -173,39 +181,42 @@ impl Home {
     /// The plan this node was founded by.
     #[must_use]
     pub fn plan(&self) -> Option<&InitPlan> {
-        self.plan.as_ref()
+        self.plan.get()
     }
 
-    /// Remembers the plan this node was founded by, synced.
+    /// Remembers the plan this node was founded by, synced. It has none yet.
     ///
     /// # Errors
     /// When it cannot be written.
-    pub fn found(&mut self, plan: InitPlan) -> Result<(), HomeError> {
+    pub fn found(&self, plan: InitPlan) -> Result<(), HomeError> {
         write(&self.dir, "cluster", &plan)?;
-        self.plan = Some(plan);
+        self.plan.get_or_init(|| plan);
         Ok(())
     }
 
     /// The newest config table that the node has seen in its earlier lives.
     #[must_use]
-    pub fn table(&self) -> Option<&Table> {
-        self.table.as_ref()
+    pub fn table(&self) -> Option<Arc<Table>> {
+        held(&self.table).clone()
     }
 
     /// The cluster that the node belongs to.
     #[must_use]
     pub fn cluster(&self) -> Option<ClusterId> {
-        let of_table = self.table.as_ref().map(|table| table.cluster);
-        of_table.or(self.plan.as_ref().map(|plan| plan.cluster))
+        let of_table = self.table().map(|table| table.cluster);
+        of_table.or(self.plan().map(|plan| plan.cluster))
     }
 
-    /// Remembers the newest config table, synced.
+    /// Remembers a config table, synced, if it is the newest.
     ///
     /// # Errors
     /// When it cannot be written.
-    pub fn remember(&mut self, table: Table) -> Result<(), HomeError> {
-        write_bytes(&self.dir, "table", &table.encode_with_settings())?;
-        self.table = Some(table);
+    pub fn remember(&self, table: Arc<Table>) -> Result<(), HomeError> {
+        let _writing = held(&self.writing);
+        if self.table().is_none_or(|known| known.stamp() < table.stamp()) {
+            write_bytes(&self.dir, "table", &table.encode_with_settings())?;
+            *held(&self.table) = Some(table);
+        }
         Ok(())
     }
 
@@ -268,6 +279,7 @@ impl Home {
     /// # Errors
     /// When it cannot be written.
     pub fn remember_suspects(&self, groups: &BTreeSet<GroupId>) -> Result<(), HomeError> {
+        let _writing = held(&self.writing);
         write(&self.dir, "suspects", groups)
     }
 
@@ -333,7 +345,7 @@ impl Home {
     /// Makes the reserve, if there is ample room for it. Having none is no error.
     pub fn fill_reserve(&self) {
         let path = self.dir.join("reserve");
-        let enough = self.free_bytes() > limits::DISK_LOW_BYTES + 2 * limits::DISK_RESERVE_BYTES;
+        let enough = self.free_bytes() > RESERVE_FROM_BYTES;
         let is_whole =
             fs::metadata(&path).is_ok_and(|file| file.len() >= limits::DISK_RESERVE_BYTES);
         if is_whole || !enough {
@@ -347,6 +359,10 @@ impl Home {
             let _ = fs::remove_file(&path);
         }
     }
+}
+
+fn held<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Keeps others out of what an earlier life made for everybody to read.

@@ -185,7 +185,16 @@ fn a_cluster_changes_its_authority_while_it_serves() {
         fs::copy(certs.join(name), before.join(name)).expect("copied");
     }
 
-    replace(&cluster, &all, || trust(ca(&certs) + &ca(&new)));
+    // The last step first would shut everybody out.
+    let old = ca(&certs);
+    trust(ca(&new));
+    process::signal(cluster.process(1), Signal::SIGHUP);
+    eventually("it is refused", || {
+        cluster.log_of(1).contains("is not from an authority in ca.pem")
+    });
+    assert_eq!(renewals(&cluster, 1), 0);
+
+    replace(&cluster, &all, || trust(old + &ca(&new)));
     fs::copy(certs.join("ca.pem"), before.join("ca.pem")).expect("copied");
     for node in 1..=NODES {
         replace(&cluster, &[node], || show(Role::Node(NodeId(node.into()))));

@@ -5,6 +5,9 @@ use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::{Duration, Instant};
 
+use eraft::limits::DISK_RESERVE_BYTES;
+use eraft::store::home::free_bytes;
+
 use crate::cluster::Cluster;
 use crate::gate;
 use crate::mount::Mount;
@@ -13,6 +16,7 @@ use crate::outside;
 use crate::reply::Reply;
 use crate::resp::{Client, request};
 use crate::scale;
+use crate::talk::until;
 
 const MIB: u32 = 3072;
 
@@ -76,6 +80,36 @@ fn a_full_disk_refuses_writes_and_recovers() {
         );
     }
     assert!(write(&cluster.plain(1), 1).expect("a reply").is_ok());
+}
+
+#[test]
+fn the_reserve_comes_back_when_room_does_little_by_little() {
+    let permit = gate::little();
+    let Some(mount) = Mount::memory(MIB, "rw") else {
+        return;
+    };
+    let cluster = Cluster::start_in(permit, mount.path());
+    let ballast = std::fs::File::create(mount.path().join("ballast")).expect("a file");
+    let leave = |mib: u64| {
+        let all = ballast.metadata().expect("it is there").len() + free_bytes(mount.path());
+        let length = all - (mib << 20);
+        // The nodes may have taken some meanwhile: it is tried again.
+        let _ = ballast.set_len(length);
+        let _ = nix::fcntl::posix_fallocate(&ballast, 0, length.cast_signed());
+    };
+    let reserve = cluster.folder.join("node-1/data/reserve");
+    let has = |bytes| std::fs::metadata(&reserve).is_ok_and(|file| file.len() == bytes);
+    let phases: [(u64, &dyn Fn() -> bool); 3] = [
+        (100, &|| has(DISK_RESERVE_BYTES / 2)),
+        (350, &|| cluster.log_of(1).contains("the disk has room again")),
+        (1_000, &|| has(DISK_RESERVE_BYTES)),
+    ];
+    for (mib, is_reached) in phases {
+        until(&format!("the node has seen {mib} free MiB"), || {
+            leave(mib);
+            is_reached().then_some(())
+        });
+    }
 }
 
 fn write(address: &str, n: u32) -> std::io::Result<Reply> {

@@ -23,7 +23,8 @@ const CLAIMS_MAX: usize = 4_096;
 pub(crate) struct Stewards {
     shared: Arc<Shared>,
     router: Router,
-    running: BTreeMap<GroupId, Addr<ShardMigrator>>,
+    /// With the board of the replica that each was started for.
+    running: BTreeMap<GroupId, (Arc<Board>, Addr<ShardMigrator>)>,
     seen: Option<(u64, u64, u64)>,
     /// A report is on its way.
     reporting: Rc<Cell<bool>>,
@@ -51,7 +52,9 @@ impl Stewards {
         let Some(routing) = shared.routing() else { return };
         let table = routing.table();
         let boards = shared.boards();
-        self.running.retain(|group, _| boards.contains_key(group));
+        // A replica may have been destroyed and made anew since the last step.
+        self.running
+            .retain(|group, (own, _)| boards.get(group).is_some_and(|it| Arc::ptr_eq(it, own)));
         let led =
             boards.iter().filter(|(group, board)| **group != GroupId::CONFIG && board.leads());
         let mut claims = Vec::new();
@@ -79,9 +82,9 @@ impl Stewards {
 
     fn wake(&mut self, group: GroupId, board: &Arc<Board>) {
         let (shared, router) = (self.shared.clone(), self.router.clone());
-        let migrator = self.running.entry(group).or_insert_with(|| {
-            let board = board.clone();
-            ShardMigrator::start_here(MigratorSeed { group, shared, board, router })
+        let (_, migrator) = self.running.entry(group).or_insert_with(|| {
+            let seed = MigratorSeed { group, shared, board: board.clone(), router };
+            (board.clone(), ShardMigrator::start_here(seed))
         });
         // Full: it is awake.
         let _ = migrator.try_send(Wake);

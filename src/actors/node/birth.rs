@@ -26,7 +26,7 @@ const AGAIN: Duration = Duration::from_millis(200);
 /// See the module's first lines.
 pub(super) struct Birthplace {
     pub(super) shared: Arc<Shared>,
-    pub(super) home: Arc<Mutex<Home>>,
+    pub(super) home: Arc<Home>,
     pub(super) info: NodeInfo,
     /// The nodes that are to found the cluster, this one among them.
     pub(super) founders: Vec<NodeId>,
@@ -35,11 +35,13 @@ pub(super) struct Birthplace {
     pub(super) poller: OnceLock<Addr<Poller>>,
     /// What founders have told of themselves.
     pub(super) heard: Mutex<BTreeMap<NodeId, Identity>>,
+    /// Of two plans at once, the log and the data directory must get the same.
+    pub(super) founding: tokio::sync::Mutex<()>,
 }
 
 impl Birthplace {
     pub(super) fn plan(&self) -> Option<InitPlan> {
-        self.home.lock().unwrap_or_else(PoisonError::into_inner).plan().cloned()
+        self.home.plan().cloned()
     }
 
     /// Who this node is.
@@ -48,7 +50,7 @@ impl Birthplace {
         Identity {
             node: self.shared.node,
             info: self.info.clone(),
-            cluster: self.home.lock().unwrap_or_else(PoisonError::into_inner).cluster(),
+            cluster: self.home.cluster(),
             plan,
         }
     }
@@ -62,6 +64,7 @@ impl Birthplace {
 
     /// This node is a founder of that cluster: keeps the plan, synced, and begins.
     pub(super) async fn found(&self, plan: InitPlan) -> Result<(), String> {
+        let _alone = self.founding.lock().await;
         if let Some(known) = self.plan() {
             return if known == plan {
                 Ok(())
@@ -80,12 +83,10 @@ impl Birthplace {
         // The log first: if the plan is lost, the log says nothing that matters.
         self.log.set_cluster(plan.cluster).await?;
         let (home, kept) = (self.home.clone(), plan.clone());
-        tokio::task::spawn_blocking(move || {
-            home.lock().unwrap_or_else(PoisonError::into_inner).found(kept)
-        })
-        .await
-        .map_err(|error| error.to_string())?
-        .map_err(|error| error.to_string())?;
+        tokio::task::spawn_blocking(move || home.found(kept))
+            .await
+            .map_err(|error| error.to_string())?
+            .map_err(|error| error.to_string())?;
         tracing::info!(cluster = %plan.cluster, founders = plan.founders.len(), "founded");
         if let Some(host) = self.host.get() {
             host.set_cluster(plan.cluster);

@@ -33,7 +33,7 @@ pub struct Host {
     /// The workers' arbiters; groups are spread over them.
     pub(super) arbiters: Vec<ArbiterHandle>,
     pub(super) incarnation: Incarnation,
-    pub(super) home: Arc<Mutex<Home>>,
+    pub(super) home: Arc<Home>,
     /// Groups that live in the log, until their replicas have been started.
     pub(super) living: Mutex<BTreeSet<GroupId>>,
     /// Groups of which a replica is here, or was, as far as the log remembers.
@@ -98,22 +98,17 @@ impl Host {
     pub fn remember(&self, table: Arc<Table>) {
         let (home, log, endpoint) = (self.home.clone(), self.log.clone(), self.endpoint.clone());
         actix_rt::spawn(async move {
-            let known = lock(&home).table().map(Table::stamp);
+            let known = home.table().map(|known| known.stamp());
             if known.is_some_and(|known| known >= table.stamp()) {
                 return;
             }
-            let is_new = lock(&home).cluster().is_none();
+            let is_new = home.cluster().is_none();
             let cluster = table.cluster;
             if is_new && let Err(trouble) = log.set_cluster(cluster).await {
                 tracing::error!("the log does not take the cluster's id: {trouble}");
                 return;
             }
-            let kept = tokio::task::spawn_blocking(move || {
-                let mut home = lock(&home);
-                let newer = home.table().is_none_or(|known| known.stamp() < table.stamp());
-                if newer { home.remember(Table::clone(&table)) } else { Ok(()) }
-            });
-            match kept.await {
+            match tokio::task::spawn_blocking(move || home.remember(table)).await {
                 Ok(Ok(())) if is_new => {
                     tracing::info!(%cluster, "this node belongs to the cluster");
                     if let Some(endpoint) = lock(&endpoint).as_ref() {
@@ -147,7 +142,7 @@ impl Host {
     pub async fn mend(&self, newest: &Table) -> Result<(), String> {
         let suspects: BTreeSet<GroupId> = newest.groups.keys().copied().collect();
         let (home, groups) = (self.home.clone(), suspects.clone());
-        let kept = tokio::task::spawn_blocking(move || lock(&home).remember_suspects(&groups));
+        let kept = tokio::task::spawn_blocking(move || home.remember_suspects(&groups));
         kept.await.map_err(|error| error.to_string())?.map_err(|error| error.to_string())?;
         if self.log.mend(suspects).await? && self.shared.disk.unsure.swap(false, Relaxed) {
             tracing::info!("the log is whole again: every replica here was born anew");

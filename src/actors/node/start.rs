@@ -157,9 +157,9 @@ async fn start(
     let ([quic, redis, cluster_port, http], zone) =
         (settings.announce.clone(), settings.zone.clone());
     let info = NodeInfo { incarnation, quic, redis, cluster_port, http, zone };
-    let (plan, table) = (home.plan().cloned(), home.table().cloned().map(Arc::new));
+    let (plan, table) = (home.plan().cloned(), home.table());
     let dir = home.dir().to_owned();
-    let home = Arc::new(Mutex::new(home));
+    let home = Arc::new(home);
     let birthplace = Arc::new(Birthplace {
         shared: shared.clone(),
         home: home.clone(),
@@ -169,6 +169,7 @@ async fn start(
         host: OnceLock::new(),
         poller: OnceLock::new(),
         heard: Mutex::new(BTreeMap::new()),
+        founding: tokio::sync::Mutex::default(),
     });
     let admin = Arc::new(Admin {
         shared: shared.clone(),
@@ -354,6 +355,8 @@ fn keep_renewed(
         current,
         load: move || Identity::load(&certs, role).map_err(|error| error.to_string()),
         serve: move |new: &Identity| {
+            // Connections that stand would hide it until they are lost.
+            new.check_authority().map_err(|error| error.to_string())?;
             let renewed = host.renew(new).map_err(|error| error.to_string());
             renewed.map(|()| drop(identities.send_replace(new.clone())))
         },

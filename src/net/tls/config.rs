@@ -6,7 +6,7 @@ use super::identity::Identity;
 use super::provider::provider;
 use super::verify::AnyNode;
 use rustls::client::{Resumption, WebPkiServerVerifier};
-use rustls::server::{VerifierBuilderError, WebPkiClientVerifier};
+use rustls::server::VerifierBuilderError;
 use rustls::version::TLS13;
 use rustls::{ClientConfig, ServerConfig};
 use std::sync::Arc;
@@ -16,12 +16,9 @@ const QUIC_PROTOCOL: &[u8] = b"eraft";
 
 /// The accepting side of a node: the other side must show a certificate of our authority.
 pub(crate) fn server_config(identity: &Identity) -> Result<ServerConfig, rustls::Error> {
-    let verifier = WebPkiClientVerifier::builder_with_provider(identity.roots(), provider())
-        .build()
-        .map_err(verifier_error)?;
     let mut config = ServerConfig::builder_with_provider(provider())
         .with_protocol_versions(&[&TLS13])?
-        .with_client_cert_verifier(verifier)
+        .with_client_cert_verifier(identity.client_verifier()?)
         .with_single_cert(identity.chain(), identity.key())?;
     config.alpn_protocols = vec![QUIC_PROTOCOL.to_vec()];
     config.send_tls13_tickets = 0;

@@ -2,13 +2,17 @@
 
 use super::credentials::{Credentials, FileError};
 use super::issue::CA_CERTIFICATE;
+use super::provider::provider;
 use super::role::Role;
 use super::verify::certificate_names;
 use rustls::RootCertStore;
-use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::server::WebPkiClientVerifier;
+use rustls::server::danger::ClientCertVerifier;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Why certificates could not be loaded.
 #[derive(Debug, thiserror::Error)]
@@ -23,6 +27,16 @@ pub enum IdentityError {
         path: PathBuf,
         /// What was asked for.
         role: Role,
+    },
+    /// No authority that it trusts has signed the certificate.
+    #[error(
+        "{path} is not from an authority in {CA_CERTIFICATE} ({error}): add that authority at all nodes first"
+    )]
+    Foreign {
+        /// The file.
+        path: PathBuf,
+        /// What rustls says.
+        error: rustls::Error,
     },
 }
 
@@ -64,6 +78,30 @@ impl Identity {
     #[must_use]
     pub fn role(&self) -> Role {
         self.role
+    }
+
+    /// Whether those who trust the same authorities would let it in. Its own dates are left aside.
+    ///
+    /// # Errors
+    /// Why not.
+    pub fn check_authority(&self) -> Result<(), IdentityError> {
+        let ([own, between @ ..], [life, ..]) =
+            (&self.credentials.chain[..], self.credentials.lives())
+        else {
+            return Ok(());
+        };
+        let now = UnixTime::now().as_secs().cast_signed().max(life.from).min(life.until);
+        let now = UnixTime::since_unix_epoch(Duration::from_secs(now.cast_unsigned()));
+        let verified =
+            self.client_verifier().and_then(|it| it.verify_client_cert(own, between, now));
+        verified
+            .map(drop)
+            .map_err(|error| IdentityError::Foreign { path: life.file.clone(), error })
+    }
+
+    pub(super) fn client_verifier(&self) -> Result<Arc<dyn ClientCertVerifier>, rustls::Error> {
+        let builder = WebPkiClientVerifier::builder_with_provider(self.roots(), provider());
+        builder.build().map_err(|error| rustls::Error::General(error.to_string()))
     }
 
     pub(super) fn chain(&self) -> Vec<CertificateDer<'static>> {
