@@ -56,6 +56,11 @@ fn a_running_redis_is_followed_until_the_application_switches() {
     let mut theirs = client(&redis.address);
     fill(&mut theirs, 3);
     let cluster = Cluster::start_plain(gate::half());
+    // Who could not end the import does not begin it.
+    assert!(theirs.line("ACL SETUSER replica on >secret +psync +replconf +ping").is_ok());
+    let refused = cluster.ctl(&["import", &format!("redis://replica:secret@{}", redis.address)]);
+    assert!(!refused.status.success() && text(&refused).contains("NOPERM"), "{}", text(&refused));
+    assert_eq!(cluster.client(1).line("DBSIZE"), Reply::Integer(0));
     let stop = Stop::new();
     let output = thread::scope(|scope| {
         let writing = scope.spawn(|| write_on(&redis.address, &stop));

@@ -60,6 +60,10 @@ fn a_group_is_born_while_the_cluster_runs_and_outlives_restarts() {
     has_group(&cluster, 3);
     let again = ran(&cluster, &["group", "create", "3"], 0);
     assert_eq!((&again["changes"], &again["version"]), (&Value::Bool(false), &made["version"]));
+    // As when the answer was lost.
+    let before = (made["version"].as_u64().expect("a version") - 1).to_string();
+    ran(&cluster, &["group", "create", "3", "--planned-on", &before], 0);
+    ran(&cluster, &["group", "create", "4", "--planned-on", &before], 2);
     let elsewhere = ran(&cluster, &["group", "create", "3", "--replicas", "1,2"], 2);
     assert!(elsewhere["refused"].as_str().expect("why").contains("g3 exists"), "{elsewhere}");
     // Commands for the whole keyspace speak for the new group too.

@@ -29,7 +29,14 @@ use std::collections::BTreeMap;
 
 /// Takes a backup, and says what is in it.
 pub(crate) async fn run(reach: &Reach, backup: &Backup) -> Result<Answer, Trouble> {
+    let rate = backup.rate.and_then(|rate| rate.0);
+    if rate == Some(0) {
+        return Err(Trouble::new("with --rate 0 it would never end; for no limit, leave it out"));
+    }
     let base = backup.since.as_deref().map(Chain::open).transpose()?;
+    if base.as_ref().is_some_and(Chain::is_full) {
+        return Err(Trouble::new("that backup needs too many others: take one without --since"));
+    }
     let base = base.as_ref().map(Chain::newest);
     let seen = look(reach, ANSWER.min(reach.timeout)).await?;
     let cluster = seen.said.iter().find_map(|(_, status)| status.as_ref().ok()?.cluster);
@@ -41,7 +48,7 @@ pub(crate) async fn run(reach: &Reach, backup: &Backup) -> Result<Answer, Troubl
     let subject = (cluster.clone(), base.map(|(_, base)| base.checksum.clone()));
     let folder = Folder::begin(&backup.folder)?;
     let earlier = unfinished(reach, &folder, &subject, &known).await?;
-    let (goes_on, rate) = (earlier.is_some(), backup.rate.and_then(|rate| rate.0));
+    let goes_on = earlier.is_some();
     let mut output = Output::new(folder.files()?, earlier.unwrap_or_default(), rate)?;
     if !goes_on {
         match moment::name(reach, &seen).await? {

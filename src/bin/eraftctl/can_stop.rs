@@ -29,7 +29,8 @@ pub(crate) async fn run(reach: &Reach, asked: &CanStop) -> Result<Answer, Troubl
                 asked.node.0
             )));
         };
-        let is_last = !asked.wait || Instant::now() + PAUSE >= deadline;
+        // A look without time would find that nobody answers.
+        let is_last = !asked.wait || Instant::now() + 2 * PAUSE >= deadline;
         match obstacles {
             Ok(obstacles) if obstacles.is_empty() || is_last => {
                 let can_stop = obstacles.is_empty();

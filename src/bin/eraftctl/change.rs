@@ -194,7 +194,12 @@ async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answ
     let mut plans = 0;
     let (document, goal) = loop {
         let before = newest(&client).await?;
-        command.plan_on(planned_on.unwrap_or(before.version));
+        command.plan_on(before.version);
+        // What is so already may be the work of this very command, whose answer was lost.
+        let is_so = before.after(&command).is_ok_and(|after| after.version == before.version);
+        if let Some(version) = planned_on.filter(|version| !is_so || *version > before.version) {
+            command.plan_on(version);
+        }
         let after = match before.after(&command) {
             Ok(after) => after,
             Err(refusal) => return refused(reach, &refusal),
@@ -212,11 +217,7 @@ async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answ
                 document.version = version.0;
                 break (document, Goal::new(&command, &before, &after));
             }
-            Sent::Refused(ConfigRefusal::Stale { .. })
-                if planned_on.is_none() && plans < PLANS_MAX =>
-            {
-                plans += 1;
-            }
+            Sent::Refused(ConfigRefusal::Stale { .. }) if plans < PLANS_MAX => plans += 1,
             Sent::Refused(refusal) => return refused(reach, &refusal),
         }
     };

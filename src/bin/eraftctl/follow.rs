@@ -35,7 +35,7 @@ use spool::Spool;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
-use stream::Stream;
+use stream::{Round, Stream};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, spawn_blocking};
@@ -68,6 +68,10 @@ pub(crate) async fn run(
             "the cluster has keys already. Those that this Redis does not have stay, also if it has deleted them \
              since an earlier import: after one that broke off, remove its keys first",
         );
+    }
+    if !once {
+        // The end needs it, and by then the application stands still.
+        offset(address).await?;
     }
     let received = Arc::new(Received {
         spool: Spool::new()
@@ -129,6 +133,21 @@ pub(crate) async fn run(
         )));
     }
     counts.answer()
+}
+
+/// How far that Redis is now.
+async fn offset(address: &Address) -> Result<u64, Trouble> {
+    let address = address.clone();
+    let asking = spawn_blocking(move || {
+        let mut upstream = Upstream::connect(&address)?;
+        let info = upstream.ask(&[b"INFO", b"replication"])?;
+        let Reply::Bulk(text) = info else { return Err(upstream.trouble("it has no INFO")) };
+        let text = String::from_utf8_lossy(&text).into_owned();
+        let line = text.lines().find_map(|line| line.strip_prefix("master_repl_offset:"));
+        let offset = line.and_then(|offset| offset.trim().parse::<u64>().ok());
+        offset.ok_or_else(|| upstream.trouble("it does not say how far it is"))
+    });
+    asking.await.map_err(|error| Trouble::new(error.to_string()))?
 }
 
 /// As far as the nodes that answer know.
@@ -211,7 +230,13 @@ impl Following {
                 && !std::mem::replace(&mut is_compared, true)
             {
                 let done = done.await.map_err(|error| Trouble::new(error.to_string()))?;
-                say(&done.unwrap_or_else(|why| format!("the keys could not be compared: {why}")));
+                match done {
+                    Ok((text, different)) => {
+                        self.lapses.differ(different);
+                        say(&text);
+                    }
+                    Err(why) => say(&format!("the keys could not be compared: {why}")),
+                }
             }
             if told.elapsed() >= WORD {
                 told = Instant::now();
@@ -235,20 +260,9 @@ impl Following {
         self.taken - self.buffer.len() as u64
     }
 
-    /// How far that Redis is now.
+    /// Bytes of commands that that Redis has sent, or is about to.
     async fn end(&self, address: &Address) -> Result<u64, Trouble> {
-        let address = address.clone();
-        let asking = spawn_blocking(move || {
-            let mut upstream = Upstream::connect(&address)?;
-            let info = upstream.ask(&[b"INFO", b"replication"])?;
-            let Reply::Bulk(text) = info else { return Err(upstream.trouble("it has no INFO")) };
-            let text = String::from_utf8_lossy(&text).into_owned();
-            let line = text.lines().find_map(|line| line.strip_prefix("master_repl_offset:"));
-            let offset = line.and_then(|offset| offset.trim().parse::<u64>().ok());
-            offset.ok_or_else(|| upstream.trouble("it does not say how far it is"))
-        });
-        let offset = asking.await.map_err(|error| Trouble::new(error.to_string()))??;
-        Ok(offset.saturating_sub(self.received.start.load(Relaxed)))
+        Ok(offset(address).await?.saturating_sub(self.received.start.load(Relaxed)))
     }
 
     /// Carries out what has come; whether there was anything.
@@ -302,10 +316,14 @@ impl Following {
             return Ok(());
         }
         say(&format!("{} keys may differ, and are copied anew", keys.len()));
-        let (sender, mut rounds) = mpsc::channel(1);
+        let (sender, mut rounds) = mpsc::channel::<Round>(1);
         let take = move |round| sender.blocking_send(round).is_ok();
         let copying = spawn_blocking(move || copy::copy(&address, &keys, take));
-        while let Some(round) = rounds.recv().await {
+        while let Some(mut round) = rounds.recv().await {
+            // No request could carry them.
+            for command in round.extract_if(.., |command| command.bytes() > VALUE_BYTES_MAX) {
+                self.refuse(&named(&command), &ReplyError::value_too_large(VALUE_BYTES_MAX as u64));
+            }
             for (command, error) in carry(&self.client, round).await?.fates {
                 if let Some(error) = error {
                     self.refuse(&named(&command), &error);

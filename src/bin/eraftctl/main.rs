@@ -42,6 +42,7 @@ mod words;
 use answer::{Answer, Trouble};
 use args::{Arguments, Command, Debug, Leader, Replica};
 use clap::Parser;
+use eraft::client::ClientError;
 use eraft::report::replica::Wished;
 use eraft::shard::Helper;
 use follow::Address;
@@ -102,7 +103,13 @@ fn run(arguments: Arguments) -> Result<Answer, Trouble> {
             Command::Verify { group } => return verify::run(&reach, *group).await,
             _ => {}
         }
-        timeout(limit, one(&reach, &arguments.command)).await.unwrap_or_else(|_| Err(reach.late()))
+        let command = &arguments.command;
+        let writes = matches!(command, Command::Put(_) | Command::Append(_) | Command::Del(_));
+        let late = |_| match reach.late() {
+            late if writes => Err(ClientError::OutcomeUnknown(late.to_string()).into()),
+            late => Err(late),
+        };
+        timeout(limit, one(&reach, command)).await.unwrap_or_else(late)
     });
     // Name look-ups may still run on a thread of their own; nobody waits for them.
     runtime.shutdown_background();

@@ -73,18 +73,20 @@ pub(crate) async fn run(reach: &Reach, only: Option<GroupId>) -> Result<Answer, 
     let mut reports = Vec::new();
     for (group, info) in groups {
         let name = getrandom::u64().map_err(|error| Trouble::new(error.to_string()))?;
+        let mut trouble = None;
         if *group != GroupId::CONFIG {
-            match reach.client().await?.ask(&AdminRequest::Compare { group: *group, name }).await? {
-                AdminResponse::Started => {}
-                AdminResponse::Refused(why) => return refused(reach, &why),
-                _ => {
-                    return Err(Trouble::new(
-                        "the node gave an answer that does not fit the question",
-                    ));
-                }
+            match reach.client().await?.ask(&AdminRequest::Compare { group: *group, name }).await {
+                Ok(AdminResponse::Started) => {}
+                Ok(AdminResponse::Refused(why)) => return refused(reach, &why),
+                Ok(_) => trouble = Some("an answer that does not fit the question".to_owned()),
+                Err(error) => trouble = Some(error.to_string()),
             }
         }
-        let Some(found) = wait(reach, &addresses, (*group, name), info).await else {
+        let found = match trouble {
+            Some(why) => Some(info.replicas.iter().map(|node| (*node, Err(why.clone()))).collect()),
+            None => wait(reach, &addresses, (*group, name), info).await,
+        };
+        let Some(found) = found else {
             let why = "the config group is compared once all its nodes run a newer program";
             if only.is_some() {
                 return refused(reach, &why);

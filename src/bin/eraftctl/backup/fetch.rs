@@ -9,16 +9,19 @@ use eraft::ids::{Bucket, GroupId};
 use eraft::net::message::{AdminRequest, AdminResponse, SavedPiece, SavedPlan};
 use eraft::net::quic;
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// How long a node may take to answer.
 pub(super) const ANSWER: Duration = Duration::from_secs(5);
 /// A node that does not answer, or whose replica does not come to the moment, is waited for so long.
 const PATIENCE: Duration = Duration::from_secs(60);
+/// A node forgets a backup of which nobody has asked for five minutes.
+const REMINDER: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(50);
 
 /// The groups of which something is still to come.
@@ -94,7 +97,7 @@ impl Fetch {
             let piece = self.piece().await?;
             let mut output = match held.take() {
                 Some(output) => output,
-                None => output.clone().lock_owned().await,
+                None => self.turn(&output).await,
             };
             match piece {
                 SavedPiece::Keys { bytes, goes_on } => {
@@ -108,6 +111,18 @@ impl Fetch {
                 SavedPiece::Later | SavedPiece::Unknown => unreachable!("these are waited for"),
             }
             self.number += 1;
+        }
+    }
+
+    /// The file, once the others are done with it.
+    async fn turn(&self, output: &Arc<Mutex<Output>>) -> OwnedMutexGuard<Output> {
+        let mut turn = pin!(output.clone().lock_owned());
+        loop {
+            match timeout(REMINDER, &mut turn).await {
+                Ok(output) => return output,
+                // It tells the same piece again. If it is gone, the next question shows that.
+                Err(_) => drop(self.ask().await),
+            }
         }
     }
 

@@ -165,6 +165,11 @@ impl Chain {
         Ok(Self(found))
     }
 
+    /// Whether one more could not be restored.
+    pub(crate) fn is_full(&self) -> bool {
+        self.0.len() == CHAIN_MAX
+    }
+
     /// The one that was asked for.
     pub(crate) fn newest(&self) -> (&Path, &Manifest) {
         let (dir, manifest) = &self.0[0];

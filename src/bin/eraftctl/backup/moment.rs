@@ -4,6 +4,7 @@ use crate::answer::Trouble;
 use crate::look::{Seen, id};
 use crate::reach::Reach;
 use eraft::ids::{GroupId, NodeId};
+use eraft::limits::PROMOTION_LAG_MAX;
 use eraft::net::message::{AdminRequest, AdminResponse};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -62,14 +63,17 @@ pub(super) async fn name(reach: &Reach, seen: &Seen) -> Result<Result<Moment, St
     Err(Trouble::new(trouble))
 }
 
-/// One of each data group: a follower if there is one, since leaders have more to do, and on nodes that read little
-/// else.
+/// One of each data group that keeps up with it: a follower if there is one, since leaders have more to do, and on
+/// nodes that read little else.
 fn replicas(seen: &Seen) -> Result<Vec<Replica>, Trouble> {
     let table = seen.table.as_ref().map_err(|why| {
         Trouble::new(format!("the config table is not known: {why}; see `eraftctl status`"))
     })?;
     let (mut found, mut reads) = (Vec::new(), BTreeMap::<NodeId, u32>::new());
     for group in table.groups.keys().filter(|group| **group != GroupId::CONFIG) {
+        let all =
+            seen.said.iter().filter_map(|said| said.1.as_ref().ok()).flat_map(|it| &it.groups);
+        let newest = all.filter(|one| one.group == *group).map(|one| one.applied.0).max();
         let replicas = seen.said.iter().filter_map(|said| {
             let (node, status) = (id(said)?, said.1.as_ref().ok()?);
             let own = status.groups.iter().find(|one| one.group == *group)?;
@@ -81,7 +85,8 @@ fn replicas(seen: &Seen) -> Result<Vec<Replica>, Trouble> {
             let (address, bytes) = (said.0.address.clone(), own.bytes);
             let replica = Replica { group: *group, node, address, bytes, ahead: 0 };
             let reads = reads.get(&node).copied().unwrap_or_default();
-            Some(((rank, std::cmp::Reverse(reads), own.applied), replica))
+            let keeps_up = newest? - own.applied.0 <= PROMOTION_LAG_MAX;
+            Some(((keeps_up, rank, std::cmp::Reverse(reads), own.applied), replica))
         });
         let Some((_, best)) = replicas.max_by_key(|(rank, _)| *rank) else {
             return Err(Trouble::new(format!(

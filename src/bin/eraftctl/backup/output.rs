@@ -86,7 +86,7 @@ impl Output {
         });
         progress.tell(length - before, bytes(length));
         if let Some(rate) = self.rate {
-            let seconds = (length - before) as f64 / rate.max(1) as f64;
+            let seconds = (length - before) as f64 / rate as f64;
             sleep_until(begun + Duration::from_secs_f64(seconds)).await;
         }
         Ok(())

@@ -5,7 +5,7 @@ use super::upstream::Upstream;
 use crate::answer::Trouble;
 use bytes::Bytes;
 use eraft::client::{Client, ClientError};
-use eraft::database::DATABASES;
+use eraft::database::{DATABASES, stored};
 use eraft::kv::{Command, Reply, Words};
 use eraft::rdb::{Part, RdbError, opened, read_value};
 use eraft::text::{Lines, printable};
@@ -22,10 +22,15 @@ const TRIES_MAX: u32 = 30;
 const PAUSE: Duration = Duration::from_millis(50);
 /// Larger values are not compared: they would have to be held in memory.
 const BYTES_MAX: usize = 1024 * 1024;
+/// What takes more there is not even asked for: Redis serves nobody while it makes a dump.
+const MEMORY_MAX: i64 = 16 * 1024 * 1024;
 const NAMED_MAX: usize = 10;
 
-/// What was found, in a sentence.
-pub(super) async fn compare(client: Client, address: Address) -> Result<String, Trouble> {
+/// What was found, in a sentence; and the keys that differ, as they are stored.
+pub(super) async fn compare(
+    client: Client,
+    address: Address,
+) -> Result<(String, Vec<Bytes>), Trouble> {
     let blocking = |error: tokio::task::JoinError| Trouble::new(error.to_string());
     let own = address.clone();
     let mut redis = spawn_blocking(move || Upstream::connect(&own)).await.map_err(blocking)??;
@@ -73,7 +78,7 @@ pub(super) async fn compare(client: Client, address: Address) -> Result<String, 
             names.join(", ")
         );
     }
-    Ok(text)
+    Ok((text, different.iter().map(|(database, key)| stored(*database, key)).collect()))
 }
 
 /// Some keys of a database, and where the next ones are.
@@ -104,8 +109,17 @@ type Dumped = Vec<(Bytes, Option<Bytes>)>;
 
 fn dump(mut redis: Upstream, keys: Vec<Bytes>) -> Result<(Upstream, Dumped), Trouble> {
     let mut dumped = Vec::with_capacity(keys.len());
-    redis.send_all(keys.iter().map(|key| [&b"DUMP"[..], key]))?;
+    redis.send_all(keys.iter().map(|key| [&b"MEMORY"[..], b"USAGE", key]))?;
+    let mut asked = Vec::with_capacity(keys.len());
     for key in keys {
+        match redis.receive()? {
+            Reply::Integer(bytes) if bytes > MEMORY_MAX => dumped.push((key, Some(Bytes::new()))),
+            // Also if this user may not ask.
+            _ => asked.push(key),
+        }
+    }
+    redis.send_all(asked.iter().map(|key| [&b"DUMP"[..], key]))?;
+    for key in asked {
         let value = match redis.receive()? {
             Reply::Bulk(value) => Some(value),
             Reply::Nil => None,

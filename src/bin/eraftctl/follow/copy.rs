@@ -10,6 +10,8 @@ use eraft::kv::{Command, Reply, Words};
 
 /// Keys that are asked for together.
 const KEYS_MAX: usize = 100;
+/// They are handed over when they have so many bytes.
+const ROUND_BYTES: usize = 8 * 1024 * 1024;
 
 /// Hands over the commands that make these keys what they are there, some at a time, until nobody takes them.
 pub(super) fn copy(
@@ -23,21 +25,29 @@ pub(super) fn copy(
         for keys in keys.chunks(KEYS_MAX) {
             let names = keys.iter().map(|key| split(key).1);
             redis.send_all(names.flat_map(|name| [[&b"PTTL"[..], name], [b"DUMP", name]]))?;
-            let commands = keys.iter().map(|key| copy_of(&mut redis, key));
-            if !take(commands.collect::<Result<_, _>>()?) {
-                return Ok(());
+            let (mut round, mut bytes, asked) = (Vec::new(), 0, now());
+            for (left, key) in (0..keys.len()).rev().zip(keys) {
+                let command = copy_of(&mut redis, key, asked)?;
+                bytes += command.bytes();
+                round.push(command);
+                if left == 0 || bytes >= ROUND_BYTES {
+                    bytes = 0;
+                    if !take(std::mem::take(&mut round)) {
+                        return Ok(());
+                    }
+                }
             }
         }
     }
     Ok(())
 }
 
-fn copy_of(redis: &mut Upstream, key: &Bytes) -> Result<Command, Trouble> {
+fn copy_of(redis: &mut Upstream, key: &Bytes, asked: i64) -> Result<Command, Trouble> {
     let (deadline, value) = match (redis.receive()?, redis.receive()?) {
         (Reply::Integer(-1), Reply::Bulk(value)) => (0, value),
-        (Reply::Integer(left @ 0..), Reply::Bulk(value)) => (now() + left, value),
-        (Reply::Integer(_), _) => return Ok(Command::Del { keys: vec![key.clone()] }),
-        _ => return Err(redis.trouble("it does not answer PTTL")),
+        (Reply::Integer(left @ 0..), Reply::Bulk(value)) => (asked + left, value),
+        (Reply::Error(error), _) | (_, Reply::Error(error)) => return Err(redis.trouble(error)),
+        _ => return Ok(Command::Del { keys: vec![key.clone()] }),
     };
     let deadline = deadline.to_string().into();
     let words = ["RESTORE".into(), key.clone(), deadline, value, "ABSTTL".into(), "REPLACE".into()];

@@ -81,6 +81,11 @@ impl Lapses {
         self.lapsed.extend(command.stored_keys().iter().map(|key| Bytes::copy_from_slice(key)));
     }
 
+    /// These keys were found to differ.
+    pub(crate) fn differ(&mut self, keys: Vec<Bytes>) {
+        self.lapsed.extend(keys);
+    }
+
     /// Redis tells its replicas of deadlines of fields by HPEXPIREAT alone.
     fn saw_words(&mut self, key: &[u8], words: &Words, began: i64) {
         let text = words.as_slice().get(2).and_then(|word| str::from_utf8(word).ok());
