@@ -104,8 +104,7 @@ impl Transaction {
         }
     }
 
-    /// WATCH has failed in a way in which it does not in Redis, so its client may not look at the reply. What cannot
-    /// be told counts as changed.
+    /// WATCH has failed in a way in which it does not in Redis, so its client may not look at the reply.
     pub(super) fn miss_watch(&mut self, keys: Vec<Bytes>) {
         self.missed.extend(keys.into_iter().filter(|key| !self.watched.contains_key(key)));
     }
@@ -199,7 +198,9 @@ impl Transaction {
             return Err(ReplyError::new("EXECABORT", text).into());
         }
         if !missed.is_empty() {
-            return Err(Reply::NilArray);
+            // Not nil: the connection may have gone to somebody who watches nothing, and looks for no nil.
+            let text = "Transaction discarded because a WATCH before it has failed.";
+            return Err(ReplyError::new("EXECABORT", text).into());
         }
         let Queue { commands, shapes, words, .. } = queue;
         self.executed = words;
@@ -334,15 +335,15 @@ mod tests {
     #[test]
     fn behind_a_watch_that_failed_one_transaction_does_nothing_unless_it_was_repeated() {
         let (mut transaction, keys) = (Transaction::default(), || vec![Bytes::from("k")]);
-        let is_nil = |transaction: &mut Transaction| {
+        let is_refused = |transaction: &mut Transaction| {
             transaction.begin(0);
-            transaction.exec().err() == Some(Reply::NilArray)
+            matches!(transaction.exec(), Err(Reply::Error(_)))
         };
         transaction.miss_watch(keys());
-        assert!(is_nil(&mut transaction) && !is_nil(&mut transaction));
+        assert!(is_refused(&mut transaction) && !is_refused(&mut transaction));
         transaction.miss_watch(keys());
         transaction.watch(keys(), 1);
-        assert!(!is_nil(&mut transaction));
+        assert!(!is_refused(&mut transaction));
     }
 
     #[test]

@@ -27,13 +27,40 @@ pub(super) async fn database(caller: &Caller) -> Result<Reply, Reply> {
     if !command.is_known(caller.router.level()) {
         return all(caller).await;
     }
+    let passing = most_passed(caller).await?;
+    if passing <= PASSED_MAX {
+        return flush(caller, command).await;
+    }
+    // Some keys may be gone.
+    let partly =
+        |error: Reply| Split::trouble(&[Reply::Ok, error.clone()], true).map_or(error, Reply::from);
+    in_steps(caller, command, passing).await.map_err(partly)
+}
+
+/// Removes keys until so few are left that the groups can forget them at one moment.
+async fn in_steps(caller: &Caller, command: Command, mut passing: u64) -> Result<Reply, Reply> {
+    loop {
+        key_by_key(caller).await?;
+        let before = std::mem::replace(&mut passing, most_passed(caller).await?);
+        if passing <= PASSED_MAX {
+            return flush(caller, command).await;
+        }
+        // They are written about as fast as they go.
+        if passing > before / 2 {
+            return Ok(Reply::Ok);
+        }
+    }
+}
+
+/// The most that is [`passed`] in any group.
+async fn most_passed(caller: &Caller) -> Result<u64, Reply> {
     let (sizes, routing) = (sizes_at_once(caller).await?, caller.router.routing());
-    let is_slow = sizes.iter().any(|(group, sizes)| {
+    let each = sizes.iter().map(|(group, sizes)| {
         let own = sizes.get(usize::from(caller.database)).copied().unwrap_or(0);
         let buckets = routing.as_ref().map_or(0, |routing| routing.table().bucket_count(*group));
-        passed(own, sizes.iter().sum::<u64>() - own, buckets) > PASSED_MAX
+        passed(own, sizes.iter().sum::<u64>() - own, buckets)
     });
-    if is_slow { key_by_key(caller).await } else { flush(caller, command).await }
+    Ok(each.max().unwrap_or(0))
 }
 
 /// About how many keys of other databases the longest entry of a flush passes: those in the buckets of the keys that
@@ -45,14 +72,11 @@ fn passed(own: u64, others: u64, buckets: u32) -> u64 {
 }
 
 /// Removes what a scan finds, so that other clients get their turns.
-async fn key_by_key(caller: &Caller) -> Result<Reply, Reply> {
+async fn key_by_key(caller: &Caller) -> Result<(), Reply> {
     let count = u32::try_from(PAGE_KEYS_MAX).expect("a page is short");
     let mut wanted = from_start(count, pattern_in(caller.database, None));
-    // Some keys may be gone.
-    let partly = |error| Split::trouble(&[Reply::Ok, error], true).map(Reply::from);
     loop {
-        let page = scan(caller, wanted.clone()).await;
-        let page = page.map_err(|error| partly(error.clone()).unwrap_or(error))?;
+        let page = scan(caller, wanted.clone()).await?;
         let mut buckets = BTreeMap::<_, Vec<_>>::new();
         for key in page.keys {
             let Reply::Bulk(key) = key else { continue };
@@ -63,14 +87,15 @@ async fn key_by_key(caller: &Caller) -> Result<Reply, Reply> {
             (Target::Bucket(bucket), Work::Keys(vec![ask]))
         });
         for one in caller.router.submit(units, Mode::Cluster).await {
-            let reply = match one.outcome {
-                Outcome::Done(mut replies) => replies.pop().unwrap_or(Reply::Nil),
-                trouble => trouble_reply(&trouble, one.hint.as_deref()),
-            };
-            partly(reply).map_or(Ok(()), Err)?;
+            match one.outcome {
+                Outcome::Done(mut replies) => {
+                    replies.pop().filter(|it| matches!(it, Reply::Error(_))).map_or(Ok(()), Err)?;
+                }
+                trouble => return Err(trouble_reply(&trouble, one.hint.as_deref())),
+            }
         }
         if page.next == 0 {
-            return Ok(Reply::Ok);
+            return Ok(());
         }
         wanted.cursor = page.next;
     }

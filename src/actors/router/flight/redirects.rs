@@ -67,6 +67,7 @@ impl Inner {
         let whole = self.flights.remove(&id)?;
         self.shared.give_request_bytes(whole.bytes);
         if let Some(group) = whole.numbered {
+            self.sessions.answered(group, &whole.work, &replies);
             let done = asks.iter().zip(&replies).filter(|(_, reply)| !elsewhere(reply));
             self.sessions.settle(group, &Work::Keys(done.map(|(ask, _)| ask.clone()).collect()));
         }
