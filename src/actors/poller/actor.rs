@@ -18,6 +18,7 @@ use crate::actors::router::Router;
 use crate::actors::shared::Shared;
 use crate::actors::supervision::{Restarts, guarded};
 use crate::ids::{GroupId, NodeId, TableVersion};
+use crate::limits;
 use crate::net::message::PeerMessage;
 use crate::shard::{GroupInfo, InitPlan, NodeInfo, Routing, Table, TableStamp, protocol_of};
 use actix::prelude::*;
@@ -265,6 +266,8 @@ impl Poller {
                 }
             }
             Step::Prefer(group) => self.errands.prefer(group),
+            // The next leader would begin it anew. A later look wants it again.
+            Step::Transfer(group, _) if shared.transfers.sends(group) => {}
             Step::Transfer(group, to) => {
                 tracing::info!(%group, %to, "handing the lead to where it belongs");
                 // Full: the next look at everything wants it again.
@@ -319,6 +322,8 @@ impl Actor for Poller {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
+        // All nodes may ask for a new table at the same moment.
+        context.set_mailbox_capacity(limits::GROUP_MAILBOX);
         self.begin();
         context.run_interval_at(beat::next(), STEP, |poller, context| {
             poller.guarded(context, Self::step);

@@ -143,6 +143,11 @@ impl Transfers {
         running.get(&(group, peer)).map(|entry| entry.percent.load(Ordering::Relaxed))
     }
 
+    /// Whether one of this group is on its way.
+    pub(crate) fn sends(&self, group: GroupId) -> bool {
+        locked(&self.running).keys().any(|(its, _)| *its == group)
+    }
+
     /// How many are on their way.
     pub(super) fn running(&self) -> usize {
         locked(&self.running).len()
@@ -188,6 +193,7 @@ mod tests {
         assert!(!transfers.renew(GROUP, NodeId(3), Term(4), Index(1)), "there is none");
         assert_eq!(transfers.percent(GROUP, PEER), Some(0));
         assert_eq!(transfers.percent(GROUP, NodeId(3)), None);
+        assert!(transfers.sends(GROUP) && !transfers.sends(GroupId(GROUP.0 + 1)));
     }
 
     #[tokio::test]

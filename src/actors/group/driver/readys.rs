@@ -12,11 +12,12 @@ use crate::raft::{EntryKind, Ready, Role, SnapshotMeta};
 use crate::store::wal::{LogOp, LogWrite};
 use crate::time::MonoMillis;
 
-/// A log that is longer than `LOG_KEPT_BYTES_MAX` has so many entries at most: the place of each is in memory.
+/// The place of each entry is in memory. So a log that is longer than `LOG_KEPT_BYTES_MAX` has so many at most, …
 const LOG_ENTRIES_MAX: u64 = 1_000_000;
-/// For the same reason the floor has so many at most, or one for so many bytes of what a snapshot would carry.
+/// … and the floor so many, …
 const FLOOR_ENTRIES_MAX: u64 = 50_000;
-const STATE_BYTES_PER_FLOOR_ENTRY: u64 = 4096;
+/// … or else one for so many bytes of state: a large one takes long to send, and is written meanwhile.
+const STATE_BYTES_PER_ENTRY: u64 = 4096;
 
 impl Driver {
     pub(super) fn carry_out(&mut self, ready: &mut Ready, now: MonoMillis, out: &mut Effects) {
@@ -177,15 +178,16 @@ impl Driver {
         }
         let (must_go, known) =
             (self.log.index_before(limits::LOG_KEPT_BYTES_MAX), self.memberships.known_from());
+        let worth_entries = self.log_worth / STATE_BYTES_PER_ENTRY;
+        let before = |entries: u64| Index(status.last.0.saturating_sub(entries.max(worth_entries)));
         if self.log_floor > 0 {
-            let entries = FLOOR_ENTRIES_MAX.max(self.log_worth / STATE_BYTES_PER_FLOOR_ENTRY);
             let floor = self.log.index_before(self.log_floor).unwrap_or_default();
-            let floor = floor.max(Index(status.last.0.saturating_sub(entries)));
+            let floor = floor.max(before(FLOOR_ENTRIES_MAX));
             // A replica that is restarted often never gets a whole floor behind what is known.
             through = through.min(if must_go.is_some() { floor.max(known) } else { floor });
         }
         if let Some(needed) = self.raft.matched_by_all_heard() {
-            let too_many = Index(status.last.0.saturating_sub(LOG_ENTRIES_MAX));
+            let too_many = before(LOG_ENTRIES_MAX);
             let worth = if self.disk.is_low() { 0 } else { self.log_worth };
             let too_large = self.log.index_before(worth).unwrap_or_default();
             let too_old = must_go.unwrap_or_default().min(too_large.max(too_many));

@@ -52,13 +52,18 @@ async fn in_steps(caller: &Caller, command: Command, mut passing: u64) -> Result
     }
 }
 
-/// The most that is [`passed`] in any group.
+/// The most that is [`passed`] in any group that has many keys.
 async fn most_passed(caller: &Caller) -> Result<u64, Reply> {
     let (sizes, routing) = (sizes_at_once(caller).await?, caller.router.routing());
     let each = sizes.iter().map(|(group, sizes)| {
         let own = sizes.get(usize::from(caller.database)).copied().unwrap_or(0);
-        let buckets = routing.as_ref().map_or(0, |routing| routing.table().bucket_count(*group));
-        passed(own, sizes.iter().sum::<u64>() - own, buckets)
+        match (sizes.iter().sum::<u64>() - own, &routing) {
+            // To count its buckets takes a pass over the table.
+            (others, Some(routing)) if others > PASSED_MAX => {
+                passed(own, others, routing.table().bucket_count(*group))
+            }
+            _ => 0,
+        }
     });
     Ok(each.max().unwrap_or(0))
 }

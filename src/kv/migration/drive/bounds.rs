@@ -22,7 +22,8 @@ pub(super) const PAGE_BYTES_MIN: u64 = 4 * 1024;
 /// The rest is small when so little had changed since the page before: bytes, or things.
 pub(super) const REST_BYTES: usize = 256 * 1024;
 pub(super) const REST_ITEMS: usize = 50;
-/// A round of catching up ends when nothing is left, or after so many bytes.
+/// A round of catching up ends when nothing is left, or after so many bytes; all rounds together may carry as
+/// much as the move itself.
 pub(super) const ROUND_BYTES: u64 = 8 * 1024 * 1024;
 /// From this round on the rate is not kept, so that the source's writers cannot be faster for ever.
 pub(super) const ROUNDS_THROTTLED: u32 = 4;

@@ -343,7 +343,9 @@ impl Job {
 
     fn count(&mut self, now: MonoMillis, round: Round) {
         self.round_bytes += round.bytes;
-        if round.ends || self.round_bytes >= ROUND_BYTES {
+        // A large bucket is copied for long, and much may have changed meanwhile.
+        let most = ROUND_BYTES.max(self.total.unwrap_or(0) / u64::from(ROUNDS_MAX));
+        if round.ends || self.round_bytes >= most {
             self.rounds += 1;
             self.round_bytes = 0;
         }

@@ -4,8 +4,8 @@ use super::bounds::{HELD_BYTES_MAX, ROUNDS_MAX};
 use super::{Action, AskId, Goal, Migrator, MovePhase, ProposalId, Settled, Stall, Wanted};
 use crate::ids::{Bucket, Epoch, GroupId, Index};
 use crate::kv::migration::{
-    Handoff, Incoming, IncomingPhase, Item, MoveAnswer, MoveAsk, MoveId, MoveRecord, MoveRefusal,
-    MoveReply, Moves, Outgoing, OutgoingPhase, Page, Place, Progress, Ranges,
+    Handoff, Incoming, IncomingPhase, Item, Mark, MoveAnswer, MoveAsk, MoveId, MoveRecord,
+    MoveRefusal, MoveReply, Moves, Outgoing, OutgoingPhase, Page, Place, Progress, Ranges,
 };
 use crate::shard::TableStamp;
 use crate::time::{MonoMillis, UnixMillis};
@@ -21,6 +21,8 @@ struct Source {
     value: Bytes,
     /// Bytes of changes that each look finds, after the rows.
     churn: usize,
+    /// Rows that have changed while they were copied.
+    backlog: u64,
     begun: u64,
     handed_off: bool,
     looks: u64,
@@ -29,7 +31,7 @@ struct Source {
 impl Source {
     fn new(rows: u64, bytes: usize) -> Self {
         let value = Bytes::from(vec![0; bytes]);
-        Self { rows, value, churn: 0, begun: 0, handed_off: false, looks: 0 }
+        Self { rows, value, churn: 0, backlog: 0, begun: 0, handed_off: false, looks: 0 }
     }
 
     fn page(&mut self, progress: &Progress, bytes_max: usize) -> Page {
@@ -60,6 +62,13 @@ impl Source {
             Progress::Sessions { .. } => Progress::Changes { through: Index(1), within: None },
             Progress::Changes { through, .. } => match handoff {
                 Some(handoff) => Progress::Changes { through: handoff.index, within: None },
+                None if self.backlog > 0 => {
+                    self.backlog -= 1;
+                    bytes += row().bytes();
+                    items.push(row());
+                    let within = (self.backlog > 0).then(|| Mark::Key(place(0)));
+                    Progress::Changes { through: through.next(), within }
+                }
                 None if self.churn == 0 => progress.clone(),
                 None => {
                     while bytes < self.churn {
@@ -381,6 +390,14 @@ fn a_source_that_is_written_faster_than_copied_is_handed_off_in_the_end() {
     assert_eq!(bench.accepted, 1);
     let pages = bench.count("page") as u32;
     assert!((ROUNDS_MAX..ROUNDS_MAX + 3).contains(&pages), "{pages}");
+}
+
+#[test]
+fn what_has_changed_in_a_large_bucket_is_copied_before_its_writers_wait() {
+    let mut bench = Bench::new(&[(1, Source { backlog: 200, ..Source::new(400, 1 << 20) })]);
+    bench.follow(bench.goal(1));
+    bench.run(60_000);
+    assert_eq!((bench.accepted, bench.sources[&GroupId(1)].backlog), (1, 0));
 }
 
 #[test]
