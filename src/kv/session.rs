@@ -15,6 +15,7 @@ use crate::time::UnixMillis;
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
 
 /// Names a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,7 +110,7 @@ pub(super) enum Verdict {
 }
 
 /// See the module's first lines.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub(super) struct Sessions {
     sessions: BTreeMap<u64, Session>,
     by_expiry: BTreeSet<(UnixMillis, u64)>,
@@ -118,6 +119,14 @@ pub(super) struct Sessions {
     /// What [`Session::acknowledged_by`] said last, of which client and number, unless a session has changed since.
     /// Thousands of commands that are refused in a row ask the same.
     counted: Cell<Option<(Asked, (u64, u64))>>,
+}
+
+/// What was counted is no part of the state.
+impl fmt::Debug for Sessions {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { sessions, by_expiry, bytes, dirty, counted: _ } = self;
+        (sessions, by_expiry, bytes, dirty).fmt(f)
+    }
 }
 
 /// A client and its lowest unanswered number.

@@ -39,6 +39,7 @@ impl Source {
         let handoff =
             self.handed_off.then_some(Handoff { index: Index(1 << 40), time: UnixMillis(1) });
         let place = |hash| Place { bucket: Bucket(0), hash, key: Bytes::new() };
+        let within = |backlog| (backlog > 0).then(|| Mark::Key(place(0)));
         let (mut items, mut bytes) = (Vec::new(), 0);
         let becomes = match progress {
             Progress::Parts { .. } => unreachable!("no collections here"),
@@ -56,7 +57,7 @@ impl Source {
                 }
                 match is_end {
                     false => Progress::Rows { behind: Some(place(at)) },
-                    true => Progress::Changes { through: Index(1), within: None },
+                    true => Progress::Changes { through: Index(1), within: within(self.backlog) },
                 }
             }
             Progress::Sessions { .. } => Progress::Changes { through: Index(1), within: None },
@@ -66,8 +67,7 @@ impl Source {
                     self.backlog -= 1;
                     bytes += row().bytes();
                     items.push(row());
-                    let within = (self.backlog > 0).then(|| Mark::Key(place(0)));
-                    Progress::Changes { through: through.next(), within }
+                    Progress::Changes { through: through.next(), within: within(self.backlog) }
                 }
                 None if self.churn == 0 => progress.clone(),
                 None => {
@@ -396,7 +396,7 @@ fn a_source_that_is_written_faster_than_copied_is_handed_off_in_the_end() {
 fn what_has_changed_in_a_large_bucket_is_copied_before_its_writers_wait() {
     let mut bench = Bench::new(&[(1, Source { backlog: 200, ..Source::new(400, 1 << 20) })]);
     bench.follow(bench.goal(1));
-    bench.run(60_000);
+    bench.run(9_000);
     assert_eq!((bench.accepted, bench.sources[&GroupId(1)].backlog), (1, 0));
 }
 
