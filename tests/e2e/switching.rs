@@ -24,6 +24,10 @@ fn write_on(address: &str, stop: &Stop) -> u64 {
     while !stop.told() {
         for _ in 0..50 {
             let words = command(&mut chance);
+            // Redis counts it as a delivery if pending entries are read again, and tells no replica.
+            if words[0].eq_ignore_ascii_case("XREADGROUP") && words[words.len() - 1] != ">" {
+                continue;
+            }
             redis.command(&words.iter().map(String::as_str).collect::<Vec<_>>());
             count += 1;
         }
