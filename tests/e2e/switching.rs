@@ -18,14 +18,23 @@ use crate::stop::Stop;
 use crate::talk::until;
 use crate::{ctl, gate, process};
 
+/// Redis counts a delivery when pending entries are read again, and lengthens a string for a BITFIELD that fails.
+/// It tells no replica of either.
+fn is_kept_from_replicas(words: &[String]) -> bool {
+    match &*words[0] {
+        "XREADGROUP" => words[words.len() - 1] != ">",
+        "BITFIELD" => words.iter().any(|word| word == "FAIL"),
+        _ => false,
+    }
+}
+
 /// Writes to a Redis until it is told to end; how many commands that were.
 fn write_on(address: &str, stop: &Stop) -> u64 {
     let (mut redis, mut chance, mut count) = (client(address), Chance::new(7, 1), 0);
     while !stop.told() {
         for _ in 0..50 {
             let words = command(&mut chance);
-            // Redis counts it as a delivery if pending entries are read again, and tells no replica.
-            if words[0].eq_ignore_ascii_case("XREADGROUP") && words[words.len() - 1] != ">" {
+            if is_kept_from_replicas(&words) {
                 continue;
             }
             redis.command(&words.iter().map(String::as_str).collect::<Vec<_>>());
