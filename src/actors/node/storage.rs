@@ -42,10 +42,9 @@ impl Storage {
             node: settings.node,
             incarnation: home.identity().incarnation,
         };
-        let (mut log, recovered) =
-            Log::open(RealDisk, &home.log_dir(), identity, LogOptions::default())
-                .map_err(|error| error.to_string())?;
-        if recovered.created && home.cluster().is_some() {
+        // Before one is made: a service manager starts the node again at once.
+        let exists = Log::exists(&RealDisk, &home.log_dir(), &identity);
+        if !exists.map_err(|error| error.to_string())? && home.cluster().is_some() {
             return Err(format!(
                 "the log in {} is gone, but this node belongs to a cluster: it has forgotten what it \
                  promised. Bring the log back, or start this node with an empty data directory: then the \
@@ -53,6 +52,9 @@ impl Storage {
                 home.log_dir().display()
             ));
         }
+        let (mut log, recovered) =
+            Log::open(RealDisk, &home.log_dir(), identity, LogOptions::default())
+                .map_err(|error| error.to_string())?;
         if let Some(groups) = home.suspects() {
             log.suspect_only(groups);
         }

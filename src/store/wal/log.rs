@@ -18,6 +18,7 @@ use super::index::Shared;
 use super::payload::Change;
 use super::pool::Pool;
 use super::reader::LogReader;
+use super::reclaim::Reclaiming;
 use super::segment::Segment;
 use super::write::{BatchStats, LogIdentity, LogOp, LogWrite, RecoveredGroup, Standing};
 use crate::age::Reach;
@@ -49,8 +50,7 @@ pub struct Log<D: Disk> {
     pub(super) batch: Batch,
     /// Segments that are given up but still read by somebody.
     pub(super) retiring: Vec<Arc<Segment<D::File>>>,
-    /// The life of the head when the log began to rest, if it does.
-    pub(super) rests_since: Option<u64>,
+    pub(super) reclaiming: Reclaiming,
     /// Files whose header cannot be read.
     pub(super) unreadable: Vec<PathBuf>,
     /// A write or a sync has failed: nothing is certain any more.
@@ -66,13 +66,13 @@ impl<D: Disk> Log<D> {
     pub fn write(&mut self, batch: &[LogWrite]) -> Result<BatchStats, LogError> {
         self.usable()?;
         self.check(batch)?;
-        self.rests_since = None;
         self.batch.clear();
         for write in batch {
             self.batch.put_write(write);
         }
         let must_sync = batch.iter().any(|write| write.must_sync);
         let stats = self.commit(must_sync)?;
+        self.reclaiming.wrote(stats.bytes as u64);
         Ok(BatchStats { groups: batch.len(), ..stats })
     }
 

@@ -9,12 +9,12 @@
 //! writes wait meanwhile; the segment goes with the last of them. A log that rests is packed closely.
 
 use super::error::LogError;
-use super::format::NO_GROUP;
+use super::format::{BLOCK, NO_GROUP};
 use super::group::Extent;
 use super::log::Log;
 use super::payload::Change;
 use super::segment::RecordError;
-use crate::ids::GroupId;
+use crate::ids::{GroupId, Index};
 use crate::limits;
 use crate::store::disk::Disk;
 use std::sync::Arc;
@@ -32,6 +32,31 @@ const PACK_TIME: Duration = Duration::from_millis(100);
 const COPY_RUNS: usize = 128;
 const COPY_BYTES: u64 = 1024 * 1024;
 
+/// What is remembered from one piece to the next.
+#[derive(Debug, Default)]
+pub(super) struct Reclaiming {
+    /// Bytes that were written since the log was last maintained.
+    written: u64,
+    /// The life of the head when the log began to rest, if it does.
+    rests_since: Option<u64>,
+    /// Bytes that the log took beyond what it holds when it was packed as far as it goes.
+    overhead: u64,
+    /// No segment up to this life holds anything before this entry of this group.
+    cursor: Option<(u64, GroupId, Index)>,
+}
+
+impl Reclaiming {
+    /// As if so many bytes had just been written.
+    pub(super) fn after(written: u64) -> Self {
+        Self { written, ..Self::default() }
+    }
+
+    pub(super) fn wrote(&mut self, bytes: u64) {
+        self.written += bytes;
+        self.rests_since = None;
+    }
+}
+
 impl<D: Disk> Log<D> {
     /// Gives up segments that are hardly needed any more. To be called now and then after
     /// [`Log::write`], best when nobody waits; it costs little when there is nothing to do, and else the
@@ -42,10 +67,19 @@ impl<D: Disk> Log<D> {
     pub fn maintain(&mut self) -> Result<(), LogError> {
         self.usable()?;
         self.retire()?;
-        let lives = self.reclaimable(2, SLACK_SEGMENTS);
-        if !lives.is_empty() {
-            self.reclaim(&lives)?;
+        let slack = SLACK_SEGMENTS * self.pool.segment_bytes();
+        let mut owed = std::mem::take(&mut self.reclaiming.written);
+        loop {
+            let lives = self.reclaimable(2, slack);
+            if lives.is_empty() {
+                break;
+            }
+            owed = owed.saturating_sub(self.reclaim(&lives)?.max(BLOCK));
             self.retire()?;
+            // Pieces of small entries do not keep up with batches of large ones.
+            if owed == 0 || self.excess(2) <= slack + self.pool.segment_bytes() {
+                break;
+            }
         }
         self.pool.prepare_ahead();
         Ok(())
@@ -59,11 +93,15 @@ impl<D: Disk> Log<D> {
     pub fn pack(&mut self) -> Result<(), LogError> {
         self.usable()?;
         let begun = Instant::now();
-        let last = *self.rests_since.get_or_insert(self.head.life());
+        let last = *self.reclaiming.rests_since.get_or_insert(self.head.life());
+        self.reclaiming.overhead = self.reclaiming.overhead.min(self.excess(1));
+        let slack = SLACK_SEGMENTS_AT_REST * self.pool.segment_bytes() + self.reclaiming.overhead;
         while begun.elapsed() < PACK_TIME {
-            let lives = self.reclaimable(1, SLACK_SEGMENTS_AT_REST);
+            let lives = self.reclaimable(1, slack);
+            let Some(oldest) = lives.first() else { break };
             // Copies have headers and gaps too, and get no smaller by being copied again.
-            if lives.first().is_none_or(|oldest| *oldest > last) {
+            if *oldest > last {
+                self.reclaiming.overhead = self.excess(1);
                 break;
             }
             self.reclaim(&lives)?;
@@ -73,9 +111,16 @@ impl<D: Disk> Log<D> {
         self.try_to("remove a spare file beside", trimmed)
     }
 
+    /// Bytes that the log takes beyond so many times what it holds.
+    fn excess(&self, times: u64) -> u64 {
+        let contents = self.shared.look();
+        let taken: u64 = contents.segments.values().map(|segment| segment.capacity).sum();
+        taken.saturating_sub(times * contents.index.ledger.total())
+    }
+
     /// The oldest segments that should go; never the head. The log may take so many times what it holds,
-    /// and so many segments more.
-    fn reclaimable(&self, times: u64, slack_segments: u64) -> Vec<u64> {
+    /// and so many bytes more.
+    fn reclaimable(&self, times: u64, slack: u64) -> Vec<u64> {
         let contents = self.shared.look();
         let ledger = &contents.index.ledger;
         let mut lives = Vec::new();
@@ -93,18 +138,20 @@ impl<D: Disk> Log<D> {
             }
             lives.push(*life);
         }
-        if lives.is_empty() {
-            let taken: u64 = contents.segments.values().map(|segment| segment.capacity).sum();
-            let slack = slack_segments * self.pool.segment_bytes();
-            if taken > times * ledger.total() + slack {
-                lives.extend(contents.segments.keys().next());
-            }
+        let oldest = contents.segments.keys().next().copied();
+        drop(contents);
+        if lives.is_empty() && self.excess(times) > slack {
+            lives.extend(oldest);
         }
         lives
     }
 
-    fn reclaim(&mut self, lives: &[u64]) -> Result<(), LogError> {
+    /// Copies a piece out of these segments, and gives them up if it was the last. Answers its bytes.
+    fn reclaim(&mut self, lives: &[u64]) -> Result<u64, LogError> {
         let (extents, is_last) = self.next_piece(lives);
+        let bytes = extents.iter().map(|(_, extent)| u64::from(extent.place.length)).sum();
+        let reached = lives.last().zip(extents.last());
+        self.reclaiming.cursor = reached.map(|(life, (group, last))| (*life, *group, last.first));
         self.batch.clear();
         if is_last {
             for (group, change) in self.states_needed(lives) {
@@ -131,7 +178,7 @@ impl<D: Disk> Log<D> {
             self.commit_if_full()?;
         }
         if !is_last {
-            return self.commit(false).map(drop);
+            return self.commit(false).map(|_| bytes);
         }
         let stays = self.shared.look().segments.keys().find(|life| !lives.contains(life)).copied();
         let oldest = stays.unwrap_or(self.head.life());
@@ -143,7 +190,7 @@ impl<D: Disk> Log<D> {
             self.retiring.extend(contents.segments.remove(life));
             contents.index.ledger.forget(*life);
         }
-        Ok(())
+        Ok(bytes)
     }
 
     /// The next entries to be copied out of these segments, one run at least; and whether they are the last.
@@ -153,10 +200,13 @@ impl<D: Disk> Log<D> {
         if lives.iter().all(|life| index.ledger.live(*life) == 0) {
             return (Vec::new(), true);
         }
-        let runs = index
-            .groups
-            .iter()
-            .flat_map(|(group, log)| log.extents.iter().map(move |extent| (*group, *extent)));
+        // There may be millions of runs, and thousands of pieces.
+        let cursor = self.reclaiming.cursor.filter(|(life, ..)| Some(life) >= lives.last());
+        let (_, first, from) = cursor.unwrap_or((0, GroupId(0), Index(0)));
+        let runs = index.groups.range(first..).flat_map(|(group, log)| {
+            let done = log.extents.partition_point(|run| *group == first && run.last < from);
+            log.extents.range(done..).map(move |extent| (*group, *extent))
+        });
         let mut old = runs.filter(|(_, extent)| lives.contains(&extent.place.life)).peekable();
         let (mut piece, mut bytes) = (Vec::new(), 0);
         while let Some((_, extent)) = old.peek() {

@@ -17,6 +17,7 @@ use super::index::{Index, Shared};
 use super::log::{Log, mark_end};
 use super::payload::Change;
 use super::pool::Pool;
+use super::reclaim::Reclaiming;
 use super::replay::{Replay, replay};
 use super::segment::Segment;
 use super::survey::{Survey, check_identity, survey};
@@ -32,6 +33,15 @@ use std::sync::Arc;
 const EVERYTHING: ids::Index = ids::Index(u64::MAX);
 
 impl<D: Disk> Log<D> {
+    /// Whether `dir` has a log, whole or not. Unlike [`Log::open`] it makes none.
+    ///
+    /// # Errors
+    /// It cannot be read, or it is somebody else's.
+    pub fn exists(disk: &D, dir: &Path, identity: &LogIdentity) -> Result<bool, OpenError> {
+        let Survey { segments, damaged, .. } = survey(disk, dir, identity)?;
+        Ok(!segments.is_empty() || !damaged.is_empty())
+    }
+
     /// Opens the log in `dir`, or makes an empty one, and says what it remembers.
     ///
     /// A log with damage opens as well, see [`Recovered::damage`]: the caller decides.
@@ -50,7 +60,6 @@ impl<D: Disk> Log<D> {
             io::ErrorKind::StorageFull => OpenError::NoSpace { path: dir.to_owned(), error },
             _ => OpenError::Io { path: dir.to_owned(), error },
         };
-        let created = segments.is_empty() && damaged.is_empty();
         let unreadable: Vec<PathBuf> = damaged.iter().map(|file| dir.join(&file.segment)).collect();
         let mut replay = replay(&mut segments, damaged).map_err(failed)?;
         // What the log does not need any more is as good as new.
@@ -90,7 +99,7 @@ impl<D: Disk> Log<D> {
             synced_through: next_number - 1,
             batch: Batch::default(),
             retiring: Vec::new(),
-            rests_since: None,
+            reclaiming: Reclaiming::after(options.segment_bytes),
             unreadable,
             failed: false,
         };
@@ -106,7 +115,6 @@ impl<D: Disk> Log<D> {
             damaged_places: places,
             torn_tail_bytes,
             cluster,
-            created,
             found,
         };
         let groups: Vec<GroupId> = log.shared.look().index.groups.keys().copied().collect();

@@ -155,7 +155,7 @@ impl<F: File> Replay<F> {
     fn head(&mut self, head: Segment<F>, found: Scan, proven: u64) {
         self.begin(&head);
         let cut = found.cut(proven);
-        let Scan { batches, holes, end, torn_header, .. } = found;
+        let Scan { batches, holes, end, torn_header, next_number } = found;
         let mut holes = holes.iter().filter(|hole| hole.first <= proven).peekable();
         self.end = BLOCK;
         self.next_number = head.header.first_number;
@@ -188,6 +188,10 @@ impl<F: File> Replay<F> {
         }
         for hole in holes {
             self.lose_all(head.name(), hole.offset, "batches are missing");
+        }
+        // The header alone speaks of what a start has copied here.
+        if next_number <= proven {
+            self.lose_all(head.name(), end, "batches are missing at the segment's end");
         }
         self.torn_tail_bytes = end.saturating_sub(whole_end) + if torn_header { BLOCK } else { 0 };
         self.chain.insert(head.life(), Arc::new(head));

@@ -214,8 +214,6 @@ pub struct Recovered {
     pub torn_tail_bytes: u64,
     /// The cluster that the log belongs to, all zero if it is not known yet.
     pub cluster: ClusterId,
-    /// There was no log, and an empty one was made.
-    pub created: bool,
     /// Where the log ended: nothing that had ever been synced came later, unless the disk has lost
     /// it.
     pub found: Reach,

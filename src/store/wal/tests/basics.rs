@@ -13,8 +13,10 @@ use std::path::Path;
 #[test]
 fn what_is_written_is_there_after_a_power_cut() {
     let disk = SimDisk::new();
+    let exists = || Log::exists(&disk, Path::new(DIR), &identity()).expect("looks");
+    assert!(!exists() && !exists());
     let (mut log, recovered) = open(&disk);
-    assert!(recovered.created && recovered.groups.is_empty());
+    assert!(exists() && recovered.groups.is_empty());
     let born = Membership::of_voters([NodeId(1)]);
     let batch = [
         LogWrite { op: Some(LogOp::Born(born.clone())), ..write(1) },
@@ -34,7 +36,6 @@ fn what_is_written_is_there_after_a_power_cut() {
     let (log, recovered) = open(&disk.crash(Crash::Drop));
     assert_eq!(Model::of(&log, &recovered), model);
     assert_eq!((recovered.damage, recovered.torn_tail_bytes), (Damage::None, 0));
-    assert!(!recovered.created);
     let group = &recovered.groups[&GroupId(1)];
     assert_eq!(group.terms, [(Index(1), Term(2)), (Index(4), Term(3))]);
     assert_eq!(group.last, Index(4));

@@ -451,3 +451,14 @@ fn damage_after_the_log_was_mended_is_noticed() {
     }
     assert!(verdicts.contains(&true), "{verdicts:?}");
 }
+
+#[test]
+fn what_a_start_has_copied_is_missed_though_nothing_was_written_behind_it() {
+    let disk = small_log(3, false).0;
+    let head = open(&disk).0.head.path.clone();
+    disk.open(&head)
+        .expect("opens")
+        .write_at(&mut [IoSlice::new(&[0; 4096])], 4096)
+        .expect("writes");
+    assert_eq!(open(&disk).1.damage, Damage::All);
+}

@@ -1,11 +1,11 @@
 //! Segments are used again, and nothing that is still needed goes with them, nor does anything that is
 //! over come back.
 
-use super::model::{DIR, Model, SMALL, append, entry, hard, meta, open, write};
+use super::model::{DIR, Model, SMALL, append, entry, hard, identity, meta, open, write};
 use crate::ids::{Era, GroupId, Incarnation, Index};
 use crate::raft::Membership;
 use crate::store::disk::{Crash, Disk, File, SimDisk};
-use crate::store::wal::{Log, LogOp, LogWrite, ReadError};
+use crate::store::wal::{Log, LogOp, LogOptions, LogWrite, ReadError};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -67,12 +67,18 @@ fn a_log_that_rests_is_packed_once() {
         batch.iter().for_each(|write| model.apply(write));
     }
     let rested = log.head.life();
-    while log.shared.look().segments.keys().next() <= Some(&rested) {
+    let mut pack = || {
         log.pack().expect("packs");
-    }
+        log.shared.look().segments.keys().next() > Some(&rested)
+    };
+    assert!((0..1_000).any(|_| pack()), "it is not packed");
     let packed = log.next_number;
     log.pack().expect("packs");
-    assert_eq!(log.next_number, packed, "it goes on copying");
+    let one_more = append(1, vec![entry(6_001, 1, 8)]);
+    log.write(std::slice::from_ref(&one_more)).expect("writes");
+    model.apply(&one_more);
+    log.pack().expect("packs");
+    assert_eq!(log.next_number, packed + 1, "it goes on copying");
     let (log, recovered) = open(&disk.crash(Crash::Drop));
     assert_eq!(Model::of(&log, &recovered), model);
 }
@@ -118,6 +124,31 @@ fn a_large_quiet_group_does_not_hold_the_rest_back_for_ever() {
     assert!(files(&disk) <= 12, "{} files", files(&disk));
     let (log, recovered) = open(&disk.crash(Crash::Drop));
     assert_eq!(Model::of(&log, &recovered), model);
+}
+
+#[test]
+fn copies_of_small_entries_keep_up_with_large_writes_and_with_restarts() {
+    let (disk, mut model) = (SimDisk::new(), Model::default());
+    let options = LogOptions { segment_bytes: 1 << 20, ..SMALL };
+    let open = || Log::open(disk.clone(), Path::new(DIR), identity(), options).expect("opens");
+    let mut log = open().0;
+    let quiet = Vec::from_iter((1..=10_000).map(|at| append(5, vec![entry(at, 1, 8)])));
+    log.write(&quiet).expect("writes");
+    quiet.iter().for_each(|write| model.apply(write));
+    for index in 1..=120 {
+        let forget = LogWrite { op: Some(LogOp::Compacted(meta(index, 1))), ..write(1) };
+        let batch = [append(1, vec![entry(index, 1, 400_000)]), forget];
+        log.write(&batch).expect("writes");
+        log.maintain().expect("maintains");
+        batch.iter().for_each(|write| model.apply(write));
+        assert!(files(&disk) <= 12, "{} files after {index} writes", files(&disk));
+    }
+    drop(log);
+    for start in 0..40 {
+        let (log, recovered) = open();
+        assert!(files(&disk) <= 12, "{} files after {start} starts", files(&disk));
+        assert_eq!(Model::of(&log, &recovered), model);
+    }
 }
 
 #[test]
