@@ -37,6 +37,9 @@ const RETRY_MILLIS: (u64, u64) = (5, 160);
 /// again and before it is given up. To send it again too early makes everything slower still.
 const BYTES_PER_MILLI: usize = 1_000;
 const _: () = assert!(crate::kv::parse::COMMAND_BYTES_MAX + 4096 < limits::UNIT_BYTES_MAX);
+/// The same for a page of a move, whose answer may be large. Copies would fill the link, and its migrator asks again
+/// by itself.
+const PAGE_MILLIS: u64 = 30_000;
 /// The pause before a unit is sent again whose bucket is between two groups, milliseconds.
 const MOVING_MILLIS: u64 = 5;
 
@@ -141,7 +144,7 @@ impl Flight {
 
     /// Whether it was taken so long ago.
     fn has_waited(&self, millis: u64, now: MonoMillis) -> bool {
-        let timeout = timeout_millis() + extra_millis(self.bytes);
+        let timeout = timeout_millis() + extra_millis(&self.work, self.bytes);
         now.0.saturating_add(timeout) >= self.deadline.0.saturating_add(millis)
     }
 
@@ -351,6 +354,7 @@ impl Inner {
             return sink.settle(Settled::from(Outcome::NotDone(refusal)));
         }
         let rest = rest_millis(&work);
+        let deadline = MonoMillis(now.0 + timeout_millis() + extra_millis(&work, bytes) + rest);
         let flight = Flight {
             target,
             is_read: work.is_read(),
@@ -361,7 +365,7 @@ impl Inner {
             sink,
             bytes,
             numbered: None,
-            deadline: MonoMillis(now.0 + timeout_millis() + extra_millis(bytes) + rest),
+            deadline,
             put_off: 0,
             place: Place::Waiting(now),
             asked: None,
@@ -415,8 +419,8 @@ fn timeout_millis() -> u64 {
 }
 
 /// How much longer a unit of so many bytes may take.
-fn extra_millis(bytes: usize) -> u64 {
-    (bytes / BYTES_PER_MILLI) as u64
+fn extra_millis(work: &Work, bytes: usize) -> u64 {
+    if matches!(work, Work::Look(_)) { PAGE_MILLIS } else { (bytes / BYTES_PER_MILLI) as u64 }
 }
 
 /// "Not done" is said only when no sending of it is left that could still be carried out.

@@ -85,8 +85,7 @@ impl Machine {
             row
         };
         let by_what = row(None);
-        let before = rows.get(&by_what).and_then(|value| value.first_chunk().copied());
-        let before = before.map(|bytes| Index(u64::from_be_bytes(bytes)));
+        let before = marked_at(rows, &by_what);
         if before == Some(index) {
             return;
         }
@@ -103,6 +102,19 @@ impl Machine {
         if self.buckets.get(bucket).is_some_and(leaving) {
             self.mark(rows, bucket, What::Session(client));
         }
+    }
+
+    /// Whether a part has changed during this move, behind that entry.
+    pub(super) fn is_marked(
+        &self,
+        rows: &impl Rows,
+        number: u64,
+        part: PartPlace,
+        behind: Index,
+    ) -> bool {
+        let mut row = begin(self.layout, number, None);
+        write_part(part.bucket, part.tree, part.node, &mut row);
+        marked_at(rows, &row).is_some_and(|index| index > behind)
     }
 
     /// At most so many marks of a move in order, behind `from` and through the entry `to`, with the entry
@@ -136,6 +148,10 @@ impl Machine {
         }
         trouble.map_or(Ok(found), Err)
     }
+}
+
+fn marked_at(rows: &impl Rows, by_what: &[u8]) -> Option<Index> {
+    Some(Index(u64::from_be_bytes(*rows.get(by_what)?.first_chunk()?)))
 }
 
 fn begin(layout: Layout, number: u64, order: Option<Index>) -> Vec<u8> {

@@ -15,6 +15,10 @@ use bytes::Bytes;
 
 /// Items of one page.
 const PAGE_ITEMS_MAX: usize = 4_096;
+/// Bytes of parts that one page passes over.
+const PASSED_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Marks that are read for it before it is known that more fit.
+const MARKS_AT_FIRST: usize = 64;
 
 /// A page that fills up.
 struct Filling {
@@ -122,7 +126,7 @@ impl Machine {
                     self.rows_behind(rows, outgoing, behind.as_ref(), filling)?
                 }
                 Progress::Parts { behind } => {
-                    self.parts_behind(rows, outgoing, *behind, filling)?
+                    self.parts_behind(rows, (id, outgoing), *behind, filling)?
                 }
                 Progress::Sessions { behind } => self.sessions_behind(outgoing, *behind, filling),
                 Progress::Changes { through, within } => {
@@ -192,12 +196,12 @@ impl Machine {
     fn parts_behind(
         &self,
         rows: &impl Rows,
-        outgoing: &Outgoing,
+        (id, outgoing): (MoveId, &Outgoing),
         behind: Option<PartPlace>,
         filling: &mut Filling,
     ) -> Result<Progress, DamagedRow> {
         let (first, mut last) = (behind.map_or(Bucket(0), |place| place.bucket), behind);
-        let buckets = outgoing.ranges.buckets_from(first);
+        let (buckets, mut passed) = (outgoing.ranges.buckets_from(first), 0);
         for bucket in buckets.filter(|bucket| self.has_parts(*bucket)) {
             let epoch = self.buckets.get(bucket).unwrap_or_default().epoch;
             let mut from = self.layout.part(bucket, epoch, 0, 0);
@@ -210,6 +214,12 @@ impl Machine {
             rows.range(&from, &to, &mut |row, value| {
                 end = part_place(row).map(|(tree, node)| {
                     let place = PartPlace { bucket, tree, node };
+                    // It comes with the changes. New nodes lie ahead, so a queue that is written
+                    // faster than it is copied would have no end.
+                    if self.is_marked(rows, id.number, place, outgoing.begun) {
+                        (last, passed) = (Some(place), passed + row.len() + value.len());
+                        return passed >= PASSED_BYTES_MAX;
+                    }
                     let item = Item::Part { place, value: Some(Bytes::copy_from_slice(value)) };
                     let fits = filling.fits(item.bytes());
                     if fits {
@@ -270,10 +280,13 @@ impl Machine {
         if through >= newest {
             return Ok(Progress::Changes { through, within });
         }
+        // One large value may fill the page.
+        let mut most = MARKS_AT_FIRST;
         loop {
             let from = (through, within.as_ref());
-            let marks = self.marks(rows, id.number, from, newest, PAGE_ITEMS_MAX)?;
-            let all = marks.len() < PAGE_ITEMS_MAX;
+            let marks = self.marks(rows, id.number, from, newest, most)?;
+            let all = marks.len() < most;
+            most = PAGE_ITEMS_MAX.min(2 * most);
             for (index, mark) in marks {
                 let behind = within.as_ref().filter(|_| index == through.next());
                 let (item, mark) = self.item_of(rows, outgoing, mark, behind, filling.left())?;

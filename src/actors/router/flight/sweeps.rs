@@ -103,7 +103,8 @@ impl Inner {
                 Place::Sent(Destination::Peer(node), at) => {
                     let leader = self.answerer(flight.target);
                     let moved = leader.is_some_and(|leader| leader != node) && now.since(at) > 100;
-                    let late = now.since(at) > ANSWER_MILLIS + extra_millis(flight.bytes);
+                    let late =
+                        now.since(at) > ANSWER_MILLIS + extra_millis(&flight.work, flight.bytes);
                     if late {
                         self.asked_in_vain(*id, None);
                     }

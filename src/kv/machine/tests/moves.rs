@@ -192,6 +192,41 @@ fn a_bucket_moves_with_its_keys_and_deadlines_while_it_is_written() {
 }
 
 #[test]
+fn a_queue_that_is_written_faster_than_it_is_copied_gets_to_its_changes() {
+    let mut pair = Pair::new();
+    let push = |number| words(&format!("RPUSH queue {number}{}", "x".repeat(2_000)));
+    (0..40).for_each(|number| _ = pair.a.run(push(number)));
+    let id = pair.begin(&bucket_ranges("queue"));
+    let mut numbers = 40..400;
+    while !progress(&pair.b, id).is_catching_up() {
+        assert!(!numbers.is_empty(), "the copy has no end");
+        numbers.by_ref().take(8).for_each(|number| _ = pair.a.run(push(number)));
+        let next = chunk(&pair.b, id, page(&pair.a, &pair.b, id, 4_096));
+        pair.b.step(&next);
+    }
+    let all = pair.a.read(&words("LRANGE queue 0 -1"));
+    pair.finish(id);
+    assert!(pair.b.read(&words("LRANGE queue 0 -1")) == all);
+}
+
+#[test]
+fn parts_are_copied_that_the_entry_has_changed_which_began_the_move() {
+    let mut pair = Pair::new();
+    let push = words(&format!("RPUSH queue{}", format!(" {}", "x".repeat(2_000)).repeat(20)));
+    let (ranges, table) = (bucket_ranges("queue"), TableStamp::of(1));
+    let mut entry = EntryBuilder::new(UnixMillis(START));
+    entry.push_move(&MoveRecord::BeginMove { ranges: ranges.clone(), to: B, table });
+    entry.push(&push, None);
+    pair.a.apply(&entry.finish());
+    let all = pair.a.read(&words("LRANGE queue 0 -1"));
+    let (number, outgoing) = pair.a.machine.moves().outgoing().next().unwrap();
+    let (id, epoch, begun) = (MoveId { source: A, number }, outgoing.epoch, outgoing.begun);
+    pair.b.step(&MoveRecord::Pull { id, to: B, ranges, epoch, begun });
+    pair.finish(id);
+    assert!(pair.b.read(&words("LRANGE queue 0 -1")) == all);
+}
+
+#[test]
 fn no_copy_stays_of_a_key_that_expires_on_the_way() {
     let mut pair = Pair::new();
     pair.b.machine.set_interest(Interest { changes: true, ..Interest::default() });

@@ -36,6 +36,8 @@ pub(super) const SMALL_MILLIS: u64 = 1_000;
 pub(super) const ANSWER_MILLIS: u64 = 2_000;
 /// The same when writers wait.
 pub(super) const URGENT_MILLIS: u64 = 250;
+/// An answer that took longer than on so slow a link has waited for something else than its size.
+pub(super) const SLOWEST_BYTES_PER_MILLI: u64 = 100;
 /// Each loss of a move's questions in a row doubles these, up to so often.
 pub(super) const LOSSES_MAX: u32 = 6;
 /// A move that stands still is named to its source so often.

@@ -82,6 +82,8 @@ pub(super) struct Job {
     pub(super) ask: Option<AskId>,
     /// Questions in a row that were not answered in time.
     pub(super) losses: u32,
+    /// How long the last answer took for its size, milliseconds.
+    pub(super) took: u64,
     page: Option<Fetched>,
     proposed: Option<Proposed>,
     handed_off: bool,
@@ -138,6 +140,7 @@ impl Job {
             at: incoming.progress.clone(),
             ask: None,
             losses: 0,
+            took: 0,
             page: None,
             proposed: None,
             handed_off: false,

@@ -253,10 +253,8 @@ impl Migrator {
         let urgent = matches!(about, About::Move(_, Question::Handoff | Question::Rest, _));
         let wait = if urgent { URGENT_MILLIS } else { ANSWER_MILLIS };
         // What takes long, takes as long the next time.
-        let losses = match &about {
-            About::Move(id, ..) => self.jobs.get(id).map_or(0, |job| job.losses),
-            About::Begin | About::Stray => 0,
-        };
+        let job = if let About::Move(id, ..) = &about { self.jobs.get(id) } else { None };
+        let (losses, wait) = job.map_or((0, wait), |job| (job.losses, wait.max(2 * job.took)));
         let lost_at = MonoMillis(now.0 + (wait << losses.min(LOSSES_MAX)));
         self.asks.insert(ask, Flight { source, about, sent: now, lost_at, reserved, spent });
         self.allowance.spend(spent);

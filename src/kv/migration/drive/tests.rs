@@ -266,6 +266,15 @@ impl Bench {
         }
     }
 
+    /// Runs until the first move is accepted.
+    fn finish_within(&mut self, millis: u64) {
+        let is_done = (0..millis).any(|_| {
+            self.run(1);
+            self.accepted > 0
+        });
+        assert!(is_done, "not accepted within {millis} ms");
+    }
+
     fn count(&self, kind: &str) -> usize {
         self.asked.iter().filter(|asked| asked.2 == kind).count()
     }
@@ -375,8 +384,21 @@ fn what_takes_longer_than_writers_should_wait_is_waited_for_all_the_same() {
     bench.latency = 1_500;
     let goal = bench.goal(1);
     bench.follow(goal);
-    bench.run(60_000);
-    assert_eq!(bench.accepted, 1);
+    bench.finish_within(60_000);
+}
+
+#[test]
+fn of_pages_that_take_long_only_the_first_is_asked_for_twice() {
+    let pages = [1, 3_000].map(|latency| {
+        let mut bench = Bench::new(&[(1, Source::new(5, 1 << 20))]);
+        let goal = bench.goal(1);
+        bench.follow(goal);
+        bench.run(2);
+        bench.latency = latency;
+        bench.finish_within(100_000);
+        bench.count("page")
+    });
+    assert!(pages[1] <= pages[0] + 2, "{pages:?}");
 }
 
 #[test]
