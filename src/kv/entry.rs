@@ -7,6 +7,7 @@
 //!         2                                                    nothing but the time (a tick)
 //!         3 │ length u32 LE │ move record                      a step in the life of a move
 //!         4                                                    the leader's disk is nearly full
+//!         5                                                    another client's commands follow
 //! ```
 
 use super::command::Command;
@@ -20,7 +21,7 @@ use serde::de::DeserializeOwned;
 
 /// The version of the entries of a feature level, and of later ones up to the next line. All replicas know that level,
 /// and carry commands out as it says.
-const VERSIONS: [(u8, u32); 15] = [
+const VERSIONS: [(u8, u32); 16] = [
     (2, 1),
     (3, 4),
     (4, 5),
@@ -36,6 +37,7 @@ const VERSIONS: [(u8, u32); 15] = [
     (14, 16),
     (15, 17),
     (16, 19),
+    (17, 20),
 ];
 const NEWEST: u8 = VERSIONS[VERSIONS.len() - 1].0;
 const COMMAND: u8 = 0;
@@ -43,14 +45,18 @@ const SESSION_COMMAND: u8 = 1;
 const TICK: u8 = 2;
 const MOVE: u8 = 3;
 const NO_ROOM: u8 = 4;
+const UNIT: u8 = 5;
 /// The first feature level with [`Record::NoRoom`].
 pub const NO_ROOM_LEVEL: u32 = 18;
+/// The first with [`Record::Unit`].
+pub(super) const UNIT_LEVEL: u32 = 20;
 
 /// Builds a payload.
 #[derive(Debug)]
 pub struct EntryBuilder {
     bytes: Vec<u8>,
     records: usize,
+    marks_units: bool,
 }
 
 impl EntryBuilder {
@@ -60,7 +66,7 @@ impl EntryBuilder {
         let mut bytes = Vec::with_capacity(256);
         bytes.push(VERSIONS[0].0);
         bytes.extend_from_slice(&time.0.to_le_bytes());
-        Self { bytes, records: 0 }
+        Self { bytes, records: 0, marks_units: false }
     }
 
     /// All replicas know this feature level, and carry the commands out as it says.
@@ -68,6 +74,7 @@ impl EntryBuilder {
     pub fn of_level(mut self, level: u32) -> Self {
         let known = VERSIONS.iter().rfind(|(_, first)| *first <= level);
         self.bytes[0] = known.unwrap_or(&VERSIONS[0]).0;
+        self.marks_units = level >= UNIT_LEVEL;
         self
     }
 
@@ -76,6 +83,13 @@ impl EntryBuilder {
     pub fn without_room(mut self) -> Self {
         self.bytes.push(NO_ROOM);
         self
+    }
+
+    /// The commands that follow were sent together. [`Record::Unit`] is not counted.
+    pub fn begin_unit(&mut self) {
+        if self.marks_units && !self.is_empty() {
+            self.bytes.push(UNIT);
+        }
     }
 
     /// Adds a command.
@@ -165,6 +179,8 @@ pub enum Record {
     Move(Box<MoveRecord>),
     /// No script behind it in this entry may begin to add data.
     NoRoom,
+    /// The commands behind it were not sent together with those before it.
+    Unit,
 }
 
 impl Record {
@@ -225,6 +241,7 @@ impl<'a> EntryReader<'a> {
             }
             TICK => Ok(Record::Tick),
             NO_ROOM => Ok(Record::NoRoom),
+            UNIT => Ok(Record::Unit),
             MOVE => Ok(Record::Move(Box::new(self.body()?))),
             other => Err(PayloadError::Kind(other)),
         }
@@ -260,8 +277,10 @@ mod tests {
             lowest_unanswered: 2,
             expires: UnixMillis(u64::MAX),
         };
-        let mut builder = EntryBuilder::new(UnixMillis(77)).without_room();
+        let mut builder = EntryBuilder::new(UnixMillis(77)).of_level(UNIT_LEVEL).without_room();
+        builder.begin_unit();
         builder.push(&get, None);
+        builder.begin_unit();
         builder.push(&del, Some(session));
         builder.push_tick();
         let cancel = MoveRecord::Cancel { id: MoveId { source: GroupId(1), number: 300 } };
@@ -269,6 +288,7 @@ mod tests {
         let records = vec![
             Record::NoRoom,
             Record::Command(get, None),
+            Record::Unit,
             Record::Command(del, Some(session)),
             Record::Tick,
             Record::Move(Box::new(cancel)),

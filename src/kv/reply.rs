@@ -140,6 +140,12 @@ impl ReplyError {
         Self::new("TRYAGAIN", format!("{reason} (not done)"))
     }
 
+    /// The commands of other clients have left no room in its entry. In another it has a chance.
+    #[must_use]
+    pub fn crowded_out() -> Self {
+        Self::not_done("the commands of other clients are too much work at the moment")
+    }
+
     /// The command may or may not have been carried out.
     #[must_use]
     pub fn outcome_unknown(reason: impl fmt::Display) -> Self {

@@ -21,6 +21,8 @@ pub struct Limits {
     /// Whether it runs as in earlier releases, which count less memory and differ from Redis in
     /// small things. `kv/machine/tests/quirks.rs` has each.
     pub has_quirks: bool,
+    /// Whether the values that a function unpacks count as held while it gathers them.
+    pub bounds_results: bool,
     /// Bytes held at a time.
     pub bytes: usize,
 }
@@ -97,6 +99,16 @@ impl Meter {
     #[must_use]
     pub fn has_quirks(&self) -> bool {
         self.limits.has_quirks
+    }
+
+    /// Whether a function may gather so many values to return.
+    ///
+    /// # Errors
+    /// When they have no room.
+    pub fn may_return(&self, values: usize) -> Result<(), Excess> {
+        // That of a value, fixed here since it decides what a script does.
+        const BYTES: usize = 16;
+        if self.limits.bounds_results { self.has_room(values * BYTES) } else { Ok(()) }
     }
 
     /// Counts steps.

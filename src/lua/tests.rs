@@ -24,6 +24,7 @@ const LIMITS: Limits = Limits {
     effort: 50_000_000,
     counts_toil: true,
     has_quirks: false,
+    bounds_results: true,
     bytes: 16 * 1024 * 1024,
 };
 

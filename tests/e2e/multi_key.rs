@@ -77,6 +77,28 @@ fn large_replies_through_one_node_keep_no_other_from_writing() {
     assert!(reply.is_ok(), "{reply}");
 }
 
+/// Together they are more than one entry answers.
+#[test]
+fn no_large_reply_fails_for_those_to_others() {
+    let cluster = Cluster::start_plain(gate::half());
+    let leader = cluster.wait_until_settled().group(1).leader.expect("it is led");
+    let value = "v".repeat(2 << 20);
+    assert!(cluster.client(leader).command(&["SET", "large", &value]).is_ok());
+    let script = ["EVAL", "redis.call('incr', 'n') return redis.call('get', 'large')", "0"];
+    let mut clients = Vec::from_iter((0..100).map(|_| cluster.client(leader)));
+    let asking = request(&script.map(str::as_bytes));
+    clients.iter_mut().for_each(|client| client.send(&asking).expect("it is taken"));
+    thread::scope(|scope| {
+        for client in &mut clients {
+            scope.spawn(|| match client.read().expect("it answers") {
+                Reply::Bulk(bytes) => assert!(bytes == value.as_bytes()),
+                other => panic!("{other}"),
+            });
+        }
+    });
+    assert_eq!(cluster.client(leader).line("GET n").text(), "100");
+}
+
 #[test]
 fn a_small_database_beside_a_large_one_is_flushed_in_steps() {
     let cluster = Cluster::start_plain(gate::half());

@@ -10,6 +10,7 @@ const LIMITS: Limits = Limits {
     effort: 3_000_000,
     counts_toil: true,
     has_quirks: false,
+    bounds_results: true,
     bytes: 4 * 1024 * 1024,
 };
 

@@ -110,6 +110,7 @@ impl Payload {
     pub fn push(&mut self, work: &Work) {
         match (self, work) {
             (Self::Keys(builder), Work::Keys(asks)) => {
+                builder.begin_unit();
                 for ask in asks {
                     builder.push(&ask.command, ask.session);
                 }

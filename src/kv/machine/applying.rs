@@ -4,6 +4,7 @@ use super::budget::Budget;
 use super::fault::{ApplyError, Fault};
 use super::foresight::FORESEEN_COMMANDS;
 use super::queue::Queue;
+use super::shares::Written;
 use super::state::Machine;
 use super::sweep::DUE_PER_TICK;
 use super::trees::{PER_ENTRY, PER_TICK};
@@ -11,7 +12,7 @@ use crate::controls::{Control, active};
 use crate::ids::Index;
 use crate::kv::command::Command;
 use crate::kv::entry::{EntryReader, Record};
-use crate::kv::reply::Reply;
+use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::session::{SessionRef, Verdict};
 use crate::rows::Rows;
 
@@ -62,7 +63,7 @@ impl Machine {
         }
         self.keep_up(rows)?;
         self.meta.applied = index;
-        self.budget = Budget::default();
+        (self.budget, self.written) = (Budget::default(), Written::default());
         Ok(replies)
     }
 
@@ -83,6 +84,10 @@ impl Machine {
                 self.budget.has_no_room = true;
                 None
             }
+            Record::Unit => {
+                self.begin_unit();
+                None
+            }
             Record::Tick => {
                 self.due.earned += DUE_PER_TICK;
                 self.tidy(rows, PER_TICK).map(|()| None)?
@@ -101,6 +106,10 @@ impl Machine {
         command: &Command,
         session: Option<SessionRef>,
     ) -> Result<Reply, ApplyError> {
+        // Not recorded: the whole unit comes again, under the same numbers.
+        if self.budget.is_crowded {
+            return Ok(ReplyError::crowded_out().into());
+        }
         let keeps_reads = self.budget.level() >= KEPT_READS_LEVEL;
         let request = session.filter(|_| command.is_write() || keeps_reads);
         let request = request.filter(|_| !active(Control::NoSessions));
@@ -127,7 +136,7 @@ impl Machine {
         // What only a leader knows is none of a script's business.
         let ahead = self.ahead;
         self.ahead = if command.has_script() { 0 } else { ahead };
-        let answer = self.run_admitted(rows, command);
+        let answer = self.run_sent(rows, command);
         self.ahead = ahead;
         let was_begun = answer.is_ok();
         let reply = match answer {

@@ -1,6 +1,8 @@
 //! How much one entry may write and one answer may carry: small commands can ask for a great deal (a COPY
 //! of a large value, an APPEND of one byte to it), a thousand to an entry.
 //!
+//! Since entries mark their units the limits are those of one unit: see [`shares`](super::shares).
+//!
 //! These numbers are part of the replicated state machine: a replica that counted otherwise would
 //! refuse other commands. To change one, a new version of the entries' payload is needed.
 
@@ -34,8 +36,14 @@ const _: () = {
 pub(super) struct Budget {
     /// The feature level by which commands are carried out.
     level: u32,
-    rows: usize,
+    pub(super) rows: usize,
+    /// So many of those bytes do not count against the present commands.
+    pub(super) rows_before: usize,
     replies: usize,
+    /// Those to the entry's earlier units.
+    replies_before: usize,
+    /// The present unit has to wait for another entry.
+    pub(super) is_crowded: bool,
     /// A reply was refused: what follows it must not get through beside it.
     full: bool,
     /// The disk was nearly full when the entry was made.
@@ -51,7 +59,16 @@ impl Default for Budget {
 
 impl Budget {
     pub(super) fn of_level(level: u32) -> Self {
-        Self { level, rows: 0, replies: 0, full: false, has_no_room: false }
+        Self {
+            level,
+            rows: 0,
+            rows_before: 0,
+            replies: 0,
+            replies_before: 0,
+            is_crowded: false,
+            full: false,
+            has_no_room: false,
+        }
     }
 
     pub(super) fn level(&self) -> u32 {
@@ -73,6 +90,16 @@ impl Budget {
         self.rows = self.rows.saturating_add(bytes);
     }
 
+    /// Another unit begins, with all room for its replies. It is refused if the entry has written or
+    /// answered much by now, or `is_late`.
+    pub(super) fn begin_unit(&mut self, is_late: bool) {
+        self.replies_before += std::mem::take(&mut self.replies);
+        self.full = false;
+        self.is_crowded |= is_late
+            || self.rows_before >= ROW_BYTES_MAX / 4
+            || self.replies_before >= ANSWERED_BYTES_MAX / 4;
+    }
+
     /// Refuses a command before it has done anything.
     pub(super) fn admit(&self, command: &Command) -> Result<(), ReplyError> {
         let removes = match command {
@@ -80,7 +107,8 @@ impl Budget {
             Command::Words(_) => !command.grows(),
             _ => false,
         };
-        if self.rows >= ROW_BYTES_MAX && command.is_write() && !removes {
+        let written = self.rows.saturating_sub(self.rows_before);
+        if written >= ROW_BYTES_MAX && command.is_write() && !removes {
             return Err(ReplyError::not_done(
                 "the commands sent together write too much, send fewer at a time",
             ));

@@ -68,6 +68,7 @@ mod runaways;
 mod saving;
 mod scouting;
 mod scripts;
+mod shares;
 mod slot;
 mod state;
 mod strings;

@@ -32,12 +32,25 @@ pub(super) struct Runaways {
     ended: Cell<u32>,
     /// Effort of the commands that are over.
     spent: Cell<u64>,
+    /// So much of it does not count against the present commands.
+    pub(super) spent_before: Cell<u64>,
 }
 
 impl Runaways {
     pub(super) fn begin(&self) {
         self.ended.set(0);
         self.spent.set(0);
+        self.spent_before.set(0);
+    }
+
+    /// What follows may take as long as if nothing had come before it.
+    pub(super) fn allow_anew(&self) {
+        self.spent_before.set(self.spent.get());
+    }
+
+    /// Whether the entry has taken too long for another unit.
+    pub(super) fn is_late(&self) -> bool {
+        self.spent.get() >= EFFORT_MAX / 4
     }
 
     pub(super) fn count(&self) {
@@ -61,7 +74,8 @@ impl Machine {
     /// A command begins, unless those before it have taken too long.
     pub(super) fn begin_command(&self) -> Result<(), ReplyError> {
         let most = (self.budget.level() >= EFFORT_LEVEL).then_some(EFFORT_MAX);
-        if most.is_some_and(|most| self.runaways.spent.get() > most) {
+        let spent = self.runaways.spent.get() - self.runaways.spent_before.get();
+        if most.is_some_and(|most| spent > most) {
             let text = "the commands sent together take too long, send fewer at a time";
             return Err(ReplyError::not_done(text));
         }

@@ -14,6 +14,7 @@ use crate::kv::reply::{Reply, ReplyError};
 use crate::lua::Grammar;
 use crate::rows::Rows;
 use bytes::Bytes;
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
@@ -41,9 +42,21 @@ struct Known {
     text: Bytes,
     /// Read when it first runs here: by each grammar.
     prepared: [OnceLock<Result<Prepared, ReplyError>>; Grammar::Full as usize + 1],
+    /// The grammar by which it was found to be a script, without being kept: every group is given
+    /// every script that is loaded, and it takes many times its text.
+    checked: Cell<Option<Grammar>>,
 }
 
 impl Known {
+    fn check(&self, level: u32) -> Result<(), ReplyError> {
+        let grammar = grammar_of_stored(level);
+        if self.checked.get() != Some(grammar) {
+            Prepared::new(&self.text, grammar)?;
+            self.checked.set(Some(grammar));
+        }
+        Ok(())
+    }
+
     fn prepared(&self, level: u32) -> Result<Prepared, ReplyError> {
         let grammar = grammar_of_stored(level);
         let prepared = &self.prepared[grammar as usize];
@@ -86,7 +99,10 @@ impl Scripts {
     fn insert(&mut self, name: Digest, place: u64, was_used: bool, text: Bytes) {
         self.bytes += text.len();
         self.row.insert(place, name);
-        self.known.insert(name, Known { place, was_used, text, prepared: Default::default() });
+        self.known.insert(
+            name,
+            Known { place, was_used, text, prepared: Default::default(), checked: Cell::default() },
+        );
     }
 
     fn end(&self) -> u64 {
@@ -170,7 +186,7 @@ impl Machine {
                 // Some clients load their scripts with every connection, or pipeline.
                 let (name, level) = (Digest::of(text), self.budget.level());
                 if let Some(known) = self.scripts.known.get(&name) {
-                    known.prepared(level)?;
+                    known.check(level)?;
                     if level >= NEWCOMER_LEVEL {
                         self.scripts.used(name);
                     }

@@ -262,7 +262,7 @@ impl Machine {
 
     fn write(&mut self, rows: &mut impl Rows, slot: Slot, stored: Stored, row: Vec<u8>) {
         self.account(rows, &slot, Some(stored));
-        self.budget.wrote(slot.row.len() + row.len());
+        self.wrote(&slot.row, row.len());
         self.effort.spend(Cost::Row(row.len()));
         rows.put(slot.row, Bytes::from(row));
     }

@@ -16,6 +16,7 @@ use super::notes::Notes;
 use super::queue::Queue;
 use super::runaways::Runaways;
 use super::scripts::Scripts;
+use super::shares::Written;
 use super::trees::Trees;
 use super::watches::Watches;
 use crate::codec;
@@ -125,6 +126,7 @@ pub struct Machine {
     pub(super) due: Due,
     /// What the present entry has cost.
     pub(super) budget: Budget,
+    pub(super) written: Written,
     /// How far replicated time is ahead of the nodes' clocks, milliseconds. No part of the state:
     /// only answers that tell a point in time depend on it.
     pub(super) ahead: i64,
@@ -223,6 +225,7 @@ impl Machine {
             desk: Desk::default(),
             due: Due::default(),
             budget: Budget::default(),
+            written: Written::default(),
             ahead: 0,
             moment: None,
             work: Cell::new(0),

@@ -22,6 +22,7 @@ mod runaways;
 mod scan;
 mod scouting;
 mod scripts;
+mod shares;
 mod small;
 mod strings;
 mod sweeping;

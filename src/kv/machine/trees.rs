@@ -135,7 +135,7 @@ impl Machine {
                 if tree == LIST && row < *passed && *passed < end() {
                     passed.clone_from(&row);
                 }
-                self.budget.wrote(row.len() + value.len());
+                self.wrote(&row, value.len());
                 rows.put(row, value);
             }
             None => rows.delete(row),

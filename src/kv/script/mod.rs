@@ -27,6 +27,7 @@ const LIMITS: Limits = Limits {
     effort: 300_000_000,
     counts_toil: true,
     has_quirks: false,
+    bounds_results: true,
     bytes: 64 * 1024 * 1024,
 };
 /// The first feature level at which effort has a limit.
@@ -36,6 +37,8 @@ const TOIL_LEVEL: u32 = 12;
 /// The first without [quirks](Limits::has_quirks), and with a limit for the text of an error.
 const MENDED_LEVEL: u32 = 14;
 const ERROR_BYTES_MAX: usize = 64 * 1024;
+/// The first that [bounds results](Limits::bounds_results), and counts what it takes to make a reply.
+const RESULTS_LEVEL: u32 = 20;
 
 /// The first feature level with [`Reply::BigNumber`].
 const BIG_NUMBERS_LEVEL: u32 = 8;
@@ -90,12 +93,24 @@ pub(in crate::kv) fn run(
         limits,
     };
     let speaks_resp3 = redis.speaks_resp3.clone();
-    let mut ran_away = false;
+    let (mut ran_away, mut shown_parts) = (false, 0);
     let answer = prepared.script.run(&mut redis, &run, |result| match result {
         Ok(value) => {
             let (is_resp3, tells_excess) = (speaks_resp3.get(), limits.counts_toil);
             let counts_mended = !limits.has_quirks;
-            Shown { is_resp3, has_big_numbers, tells_excess, counts_mended, room }.of(value)
+            let counts_depth = limits.bounds_results;
+            let mut shown = Shown {
+                is_resp3,
+                has_big_numbers,
+                tells_excess,
+                counts_mended,
+                room,
+                counts_depth,
+                parts: 0,
+            };
+            let reply = shown.of(value);
+            shown_parts = if limits.bounds_results { shown.parts } else { 0 };
+            reply
         }
         Err(trouble) => {
             ran_away = matches!(trouble, Trouble::Excess(_));
@@ -108,6 +123,7 @@ pub(in crate::kv) fn run(
         return Err(Fault::Damaged(row));
     }
     keeper.ended(Cost::Units(effort), ran_away);
+    keeper.ended(Cost::Elements(shown_parts), false);
     let reply = answer.unwrap_or_else(Reply::from);
     Ok(if news.is_empty() { reply } else { Reply::Published(news, Box::new(reply)) })
 }
@@ -115,7 +131,13 @@ pub(in crate::kv) fn run(
 /// These limits as the entries of a feature level have them.
 fn at_level(limits: Limits, level: u32) -> Limits {
     let effort = if level >= EFFORT_LEVEL { limits.effort } else { u64::MAX };
-    Limits { effort, counts_toil: level >= TOIL_LEVEL, has_quirks: level < MENDED_LEVEL, ..limits }
+    Limits {
+        effort,
+        counts_toil: level >= TOIL_LEVEL,
+        has_quirks: level < MENDED_LEVEL,
+        bounds_results: level >= RESULTS_LEVEL,
+        ..limits
+    }
 }
 
 /// The text of an error, and its line.

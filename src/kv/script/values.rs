@@ -117,10 +117,14 @@ pub(super) struct Shown {
     pub(super) counts_mended: bool,
     /// Bytes that it may have.
     pub(super) room: usize,
+    /// What stands for a table that lies too deep counts with its text. Earlier levels count none.
+    pub(super) counts_depth: bool,
+    /// Values that were shown.
+    pub(super) parts: usize,
 }
 
 impl Shown {
-    pub(super) fn of(mut self, value: &Value) -> Result<Reply, ReplyError> {
+    pub(super) fn of(&mut self, value: &Value) -> Result<Reply, ReplyError> {
         self.reply(value, 0)
     }
 
@@ -132,6 +136,7 @@ impl Shown {
 
     fn reply(&mut self, value: &Value, depth: usize) -> Result<Reply, ReplyError> {
         self.take(0)?;
+        self.parts += 1;
         Ok(match value {
             Value::Text(text) => {
                 self.take(text.bytes().len())?;
@@ -141,7 +146,11 @@ impl Shown {
             Value::Bool(yes) if self.is_resp3 => Reply::Bool(*yes),
             Value::Bool(true) => Reply::Integer(1),
             Value::Table(_) if depth >= DEPTH_MAX => {
-                ReplyError::err("reached lua stack limit").into()
+                let error = Reply::from(ReplyError::err("reached lua stack limit"));
+                if self.counts_depth {
+                    self.take(error.bytes())?;
+                }
+                error
             }
             Value::Table(table) => self.table(table, depth + 1)?,
             _ => Reply::Nil,

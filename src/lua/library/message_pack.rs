@@ -162,6 +162,7 @@ fn unpack(machine: &mut dyn Machine, arguments: &Arguments, part: Option<(i64, i
     machine.meter().walk(rest.len() * 4)?;
     let mut values = Vec::new();
     while !rest.is_empty() && (values.len() as u64) < limit.unsigned_abs() {
+        machine.meter().may_return(values.len())?;
         values.push(read(machine, &mut rest, 0)?);
     }
     if part.is_some() {

@@ -157,6 +157,7 @@ fn unpack(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
         let end = at.checked_add(size).ok_or_else(short)?;
         let bytes = data.get(at..end).ok_or_else(short)?;
         machine.meter().walk(bytes.len())?;
+        machine.meter().may_return(values.len())?;
         match option {
             b'x' => {}
             b'c' => values.push(Value::Text(Text::new(machine.meter(), bytes.to_vec())?)),

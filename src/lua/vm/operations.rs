@@ -266,6 +266,8 @@ impl Vm<'_> {
                     _ => {}
                 }
             }
+            // A text keeps all its room, and counts by its length.
+            joined.shrink_to(joined.len() + 32);
             return Ok(Value::Text(Text::new(&self.meter, joined)?));
         }
         // From the right, as a metatable may have a say.

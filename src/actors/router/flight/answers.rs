@@ -35,6 +35,9 @@ impl Inner {
             }
             Outcome::Done(replies) => {
                 flight.open = flight.open.saturating_sub(1);
+                if is_crowded_out(&replies) && (flight.open == 0 || sessions_cover(&flight.work)) {
+                    return self.pause(answer.unit, Refusal::Busy, now);
+                }
                 let Some(replies) = self.redirected(answer.unit, replies, now) else { return };
                 let Some(flight) = self.flights.get(&answer.unit) else { return };
                 let has_copies = flight.open > 0 && flight.numbered.is_some();
@@ -130,6 +133,11 @@ impl Inner {
         flight.place = Place::Waiting(MonoMillis(now.0 + flight.pause_millis));
         flight.pause_millis = (flight.pause_millis * 2).min(RETRY_MILLIS.1);
     }
+}
+
+/// Whether its entry had no room for a unit. Then all its replies say so, and no session keeps them.
+fn is_crowded_out(replies: &[Reply]) -> bool {
+    matches!(replies.first(), Some(Reply::Error(error)) if *error == ReplyError::crowded_out())
 }
 
 /// Replies to a unit of which a copy is still on its way: what this one did not do, that one may.

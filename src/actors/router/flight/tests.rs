@@ -68,6 +68,22 @@ fn a_write_refused_by_its_session_is_tried_again_under_a_new_number() {
 }
 
 #[test]
+fn what_others_have_crowded_out_of_an_entry_is_sent_again_as_it_was() {
+    actix_rt::System::new().block_on(async {
+        for copies in 0..3 {
+            let router = router();
+            let (_ticket, unit) = submit(&router);
+            (0..copies).for_each(|_| forward(&router, unit));
+            let work = router.0.borrow().flights[&unit].work.clone();
+            let outcome = Outcome::Done(vec![ReplyError::crowded_out().into()]);
+            router.answered(vec![Answer { unit, outcome }]);
+            let flight = &router.0.borrow().flights[&unit];
+            assert!(matches!(flight.place, Place::Waiting(_)) && flight.work == work);
+        }
+    });
+}
+
+#[test]
 fn with_another_copy_on_its_way_the_number_stays() {
     actix_rt::System::new().block_on(async {
         let router = router();

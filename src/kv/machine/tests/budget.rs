@@ -13,7 +13,7 @@ use bytes::Bytes;
 const LARGE: usize = 8 * 1024 * 1024;
 
 /// A replica with a large value under "large".
-fn replica() -> Replica {
+pub(super) fn replica() -> Replica {
     let mut rows = MemoryRows::default();
     let genesis = Genesis { value_bytes_max: LARGE as u64, ..genesis(0..crate::limits::BUCKETS) };
     let machine = Machine::create(GROUP, GENERATION, &mut rows, &genesis);

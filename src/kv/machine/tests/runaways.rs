@@ -8,7 +8,7 @@ use crate::time::UnixMillis;
 /// Its steps are soon gone.
 const ENDLESS: &str = "local s = ('x'):rep(1e6) while true do redis.log(0, s .. s) end";
 
-fn together(commands: Vec<Command>) -> Command {
+pub(super) fn together(commands: Vec<Command>) -> Command {
     Command::Together { watched: Vec::new(), commands }
 }
 
@@ -21,7 +21,7 @@ fn entry(replica: &mut Replica, level: u32, commands: &[&Command]) -> Vec<Reply>
 }
 
 /// The code of each error, and "done" for all else.
-fn outcomes(replies: &[Reply]) -> String {
+pub(super) fn outcomes(replies: &[Reply]) -> String {
     let outcome = |reply: &Reply| match reply {
         Reply::Error(error) => error.code.clone(),
         _ => "done".to_owned(),
@@ -79,7 +79,7 @@ fn reads_are_counted_apart_from_entries_and_from_each_other() {
 }
 
 /// With a set "large" in which each look-up is estimated at 33,000 units, though here it takes no time.
-fn with_large_set() -> Replica {
+pub(super) fn with_large_set() -> Replica {
     let mut replica = Replica::new();
     let [one, other] = ["a", "b"].map(|letter| letter.repeat(1 << 20));
     assert_eq!(replica.run_at(15, &parsed(&["SADD", "large", &one, &other])), Reply::Integer(2));

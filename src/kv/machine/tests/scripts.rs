@@ -143,3 +143,17 @@ fn who_only_reads_is_told_the_time_of_its_read() {
     let told = replica.machine.read(&replica.rows, &Command::Eval(time), later);
     assert_eq!(told, bulk(&(later.0 / 1_000).to_string()));
 }
+
+#[test]
+fn neither_deep_replies_nor_unpacked_values_outgrow_their_room() {
+    let deep = "local e, r, t = {}, {}, {} for i = 1, 1500 do r[i] = e t[i] = r end \
+                for i = 1, 98 do t = {t} end return t";
+    assert!(Replica::new().run_at(20, &eval(deep, &[], &[])).is_too_large());
+    assert!(matches!(Replica::new().run_at(19, &eval(deep, &[], &[])), Reply::Array(_)));
+    for text in ["cmsgpack.unpack(('a'):rep(5e6))", "struct.unpack(('b'):rep(5e6), ('a'):rep(5e6))"]
+    {
+        let run = |level| Replica::new().run_at(level, &eval(text, &[], &[]));
+        assert!(error(&run(20)).contains("too much memory"), "{text}");
+        assert_eq!(run(19), Reply::Nil);
+    }
+}
