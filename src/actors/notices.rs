@@ -37,10 +37,8 @@ pub(super) fn spread(shared: &Shared, group: GroupId, index: Index, notices: Not
         let keys = (!notices.all_changed).then_some(notices.changed);
         invalidate(shared, group, index, keys.as_deref());
         let message = PeerMessage::Ports(0, PortMessage::Changed { group, index, keys });
-        for node in shared.feeds.of(group, shared.mono()) {
-            if shared.peers.control(node, &message).is_err() {
-                shared.feeds.end(node);
-            }
+        for node in shared.peers.control_each(shared.feeds.of(group, shared.mono()), &message) {
+            shared.feeds.end(node);
         }
     }
 }
@@ -65,10 +63,8 @@ fn tell_calls(shared: &Shared, group: GroupId, index: Index, calls: Calls) {
 pub(super) fn publish(shared: &Shared, news: Vec<News>) {
     for news in frames_of(news, |one| one.channel.len() + one.payload.len() + 16) {
         let message = PeerMessage::Ports(0, PortMessage::Events(news.clone()));
-        for peer in shared.peers.connected() {
-            // Without room they are lost, as any message may be.
-            let _ = shared.peers.control(peer, &message);
-        }
+        // Without room they are lost, as any message may be.
+        shared.peers.control_each(shared.peers.connected(), &message);
         publish_here(shared, news);
     }
 }
@@ -88,8 +84,10 @@ fn invalidate(shared: &Shared, group: GroupId, index: Index, keys: Option<&[Byte
 
 /// Whether a replica here applies what its group commits.
 pub(super) fn keeps_up(shared: &Shared, board: &Board) -> bool {
-    let is_led = || board.leader().is_some_and(|node| !shared.health().is_lost(node));
-    (board.leads() || board.fresh.load(Relaxed) && is_led()) && !board.failed.load(Relaxed)
+    let is_led = || board.leader().is_some_and(|node| !shared.is_mute(node));
+    // It applies nothing that its own disk has not synced.
+    let is_stopped = board.failed.load(Relaxed) || shared.health().stuck;
+    (board.leads() || board.fresh.load(Relaxed) && is_led()) && !is_stopped
 }
 
 /// A peer's ports have said something.

@@ -72,6 +72,7 @@ impl Outbox {
         let mut inner = self.0.borrow_mut();
         inner.scheduled = false;
         for (peer, messages) in std::mem::take(&mut inner.waiting) {
+            inner.shared.peers.show_life(peer, || signs_of_life(&messages));
             for messages in frames_of(messages, |(.., message)| bytes_of(message)) {
                 inner.shared.peers.sent.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
                 // A peer that is away or slow loses messages; Raft sends again.
@@ -79,6 +80,20 @@ impl Outbox {
             }
         }
     }
+}
+
+/// Heartbeats, their answers and the word that there will be no more, in frames that fit a datagram.
+fn signs_of_life(messages: &[(Speaker, Message)]) -> Vec<RaftFrame> {
+    let signs = messages.iter().filter(|(_, message)| {
+        matches!(
+            message.body,
+            MessageBody::Heartbeat { .. }
+                | MessageBody::HeartbeatResponse { .. }
+                | MessageBody::Quiet { .. }
+        )
+    });
+    let signs = Vec::from_iter(signs.cloned());
+    signs.chunks(1024 / (2 * FIXED)).map(|some| by_group(some.to_vec())).collect()
 }
 
 /// More than anything takes besides its data, bytes.

@@ -5,9 +5,10 @@ use crate::actors::identity::Links;
 use crate::actors::tallies::Counter;
 use crate::codec;
 use crate::ids::NodeId;
-use crate::net::message::PeerMessage;
+use crate::net::message::{PeerMessage, RaftFrame};
 use crate::net::quic::{PeerHandle, SendError};
 use crate::net::wire::Lane;
+use bytes::Bytes;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::RwLock;
@@ -92,6 +93,15 @@ impl Peers {
         self.handle(peer).is_ok_and(|handle| handle.is_connected())
     }
 
+    /// See [`PeerHandle::is_late`].
+    pub fn is_late(&self, peer: NodeId) -> bool {
+        self.handles
+            .read()
+            .expect("no panic while held")
+            .get(&peer)
+            .is_some_and(PeerHandle::is_late)
+    }
+
     /// Whether the peer is connected and speaks this protocol: else it cannot read what came with it.
     pub fn speaks(&self, peer: NodeId, protocol: u16) -> bool {
         self.protocol(peer).is_some_and(|spoken| spoken >= protocol)
@@ -130,12 +140,35 @@ impl Peers {
         handle.send(lane, frame)
     }
 
+    /// Sends signs of life once more, past the Raft lane, if the peer waits there for a long frame.
+    pub fn show_life<F: IntoIterator<Item = RaftFrame>>(
+        &self,
+        peer: NodeId,
+        signs: impl FnOnce() -> F,
+    ) {
+        let peers = self.handles.read().expect("no panic while held");
+        if let Some(handle) = peers.get(&peer).filter(|handle| handle.is_held_up()) {
+            signs().into_iter().for_each(|frame| handle.send_past(codec::encode(&frame)));
+        }
+    }
+
     /// Queues a message on the control lane.
     ///
     /// # Errors
     /// See [`Peers::send`].
     pub fn control(&self, peer: NodeId, message: &PeerMessage) -> Result<(), SendError> {
         self.send(peer, Lane::Control, message)
+    }
+
+    /// The same for several peers, encoded once. Answers those who do not get it.
+    pub fn control_each(&self, mut peers: Vec<NodeId>, message: &PeerMessage) -> Vec<NodeId> {
+        if !peers.is_empty() {
+            let frame = Bytes::from(codec::encode(message));
+            peers.retain(|peer| {
+                self.handle(*peer).and_then(|it| it.send(Lane::Control, frame.clone())).is_err()
+            });
+        }
+        peers
     }
 
     /// Queues a frame on the bulk lane, and waits until there is room.

@@ -85,8 +85,7 @@ impl Round {
         let mut all: Vec<_> = self.own.take().into_iter().collect();
         if is_among_ports {
             // A node that was slow once is still waited for.
-            let health = self.shared.health();
-            self.missing.retain(|peer| !health.is_lost(*peer));
+            self.missing.retain(|peer| !self.shared.is_mute(*peer));
         } else {
             let silent = self.shared.hub.silent();
             self.missing.retain(|peer| !silent.contains(peer));

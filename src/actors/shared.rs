@@ -135,6 +135,11 @@ impl Shared {
         self.life.health.read().expect("no panic while held").clone()
     }
 
+    /// Whether nothing but signs of life, if any, comes from a peer.
+    pub fn is_mute(&self, peer: NodeId) -> bool {
+        self.health().is_lost(peer) || self.peers.is_late(peer)
+    }
+
     /// The nodes' health has changed; answers what it was before.
     pub fn set_health(&self, health: Arc<Health>) -> Arc<Health> {
         std::mem::replace(&mut *self.life.health.write().expect("no panic while held"), health)

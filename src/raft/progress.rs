@@ -92,6 +92,8 @@ pub(super) struct Progress {
     pub(super) retry: bool,
     /// Ticks for which a large probe is not repeated.
     probing_ticks: u32,
+    /// Probes with entries that were sent and not answered. The answer to a heartbeat may overtake them.
+    probes: u32,
     /// The newest round of reads that it has confirmed.
     pub(super) round: u64,
     /// The newest one with which it has bound itself to this leader.
@@ -125,6 +127,7 @@ impl Progress {
             silent_ticks: 0,
             retry: true,
             probing_ticks: 0,
+            probes: 0,
             round: 0,
             bound_round: 0,
             relay: None,
@@ -179,7 +182,10 @@ impl Progress {
     /// it is forgotten, and it gets heartbeats only, until it answers one.
     pub(super) fn tick(&mut self, config: &Config) {
         self.silent_ticks = self.silent_ticks.saturating_add(1);
-        self.probing_ticks = self.probing_ticks.min(config.election_ticks).saturating_sub(1);
+        let patience = config
+            .election_ticks
+            .saturating_mul(3_u32.saturating_pow(self.probes.saturating_sub(1)));
+        self.probing_ticks = self.probing_ticks.min(patience).saturating_sub(1);
         if config.back_off
             && self.silent_ticks == config.election_ticks
             && self.state == ProgressState::Replicate
@@ -241,7 +247,8 @@ impl Progress {
             let bytes = entries.iter().map(Entry::cost).sum();
             match self.state {
                 ProgressState::Probe => {
-                    (self.paused, self.probing_ticks) = (true, sending_ticks(bytes))
+                    (self.paused, self.probing_ticks) = (true, sending_ticks(bytes));
+                    self.probes = self.probes.saturating_add(1);
                 }
                 ProgressState::Replicate => {
                     self.next = last.index.next();
@@ -288,6 +295,7 @@ impl Progress {
                 self.next = rejected.min(hint.next()).max(self.matched.next());
                 self.commit_sent = self.commit_sent.min(self.next.prev());
                 self.paused = false;
+                self.probes = 0;
                 self.due = true;
                 self.fetching = None;
                 true
@@ -356,7 +364,7 @@ impl Progress {
         self.due = false;
         self.fetching = None;
         self.relay = None;
-        self.probing_ticks = 0;
+        (self.probing_ticks, self.probes) = (0, 0);
         self.inflights.clear();
     }
 }

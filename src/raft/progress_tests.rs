@@ -147,3 +147,19 @@ fn a_large_probe_is_not_repeated_while_it_may_be_on_its_way() {
     });
     assert_eq!(ticks, Some(3));
 }
+
+#[test]
+fn a_very_large_probe_is_repeated_less_and_less() {
+    let (mut peer, mut probe) = (peer(10, ProgressState::Probe), entries(11..=11));
+    probe[0].data = vec![0; 8 << 20].into();
+    let waits = [(); 3].map(|()| {
+        peer.sent(&probe, Index(15));
+        (1..999).find(|_| {
+            peer.tick(&config());
+            peer.retry = true;
+            peer.reopen(Index(20));
+            !peer.is_paused()
+        })
+    });
+    assert_eq!(waits, [1, 3, 9].map(|times| Some(times * config().election_ticks)));
+}

@@ -15,13 +15,14 @@ use crate::gate;
 use crate::nodes::NODES;
 use crate::port;
 use crate::reply::Reply;
+use crate::status::Group;
 
-/// Where others believe node 2 to be.
+/// Where others believe a node to be.
 const STAND_IN: &str = "127.0.0.3";
 /// How long a socket waits before it looks whether it is still wanted.
 const LOOK: Duration = Duration::from_millis(100);
 
-/// Passes datagrams on, from `STAND_IN` to this machine's usual address: whoever dials node 2 is
+/// Passes datagrams on, from `STAND_IN` to this machine's usual address: whoever dials that node is
 /// here.
 struct Link {
     broken: Arc<AtomicBool>,
@@ -30,7 +31,8 @@ struct Link {
 
 impl Link {
     /// To the node on this port. While it is broken, nothing is heard of the one on the other port.
-    fn start(port: u16, other: u16) -> Link {
+    /// Each byte towards it takes so long.
+    fn start(port: u16, other: u16, per_byte: Duration) -> Link {
         let link = Link { broken: Arc::default(), over: Arc::default() };
         let socket = Arc::new(UdpSocket::bind((STAND_IN, port)).expect("a free port"));
         socket.set_read_timeout(Some(LOOK)).expect("a time-out can be set");
@@ -51,6 +53,7 @@ impl Link {
                 if from.port() != other || !broken.load(Relaxed) {
                     // Lost: as on any link.
                     let _ = way.send(&bytes[..length]);
+                    thread::sleep(per_byte * length as u32);
                 }
             }
         });
@@ -93,7 +96,7 @@ fn with_one_broken_link_every_key_is_reached_through_every_node() {
     let given = Given { advertise: Some(STAND_IN.into()), ..Given::default() };
     let permit = gate::little();
     let ports = port::dev();
-    let link = Link::start(ports.redis + 1, ports.redis);
+    let link = Link::start(ports.redis + 1, ports.redis, Duration::ZERO);
     let cluster = ByHand::start_at(permit, ports, BTreeMap::from([(2, given)]));
     cluster.wait_for_status("1 and 2 lead a group each", Duration::from_secs(20), |status| {
         [1, 2].iter().all(|node| status.data_groups().any(|group| group.leader == Some(*node)))
@@ -130,6 +133,25 @@ fn with_one_broken_link_every_key_is_reached_through_every_node() {
     }
     link.broken.store(false, Relaxed);
     cluster.wait_until_whole(Duration::from_secs(20));
+}
+
+#[test]
+fn a_value_that_takes_seconds_to_reach_the_followers_costs_no_lead() {
+    let given = Given { advertise: Some(STAND_IN.into()), ..Given::default() };
+    let (permit, ports) = (gate::half(), port::dev());
+    let _links = [1, 2].map(|at| Link::start(ports.redis + at, 0, Duration::from_nanos(600)));
+    let cluster = ByHand::start_at(permit, ports, BTreeMap::from([(2, given.clone()), (3, given)]));
+    let status = cluster.wait_for_status("node 1 leads", Duration::from_secs(20), |status| {
+        status.data_groups().any(|group| group.leader == Some(1))
+    });
+    let key = cluster.key_led_by(1).expect("it answers for something");
+    let reply = cluster.client(1).command(&["SET", &key, &"v".repeat(4 << 20)]);
+    assert!(reply.is_ok(), "{reply}");
+    let after = cluster.status();
+    let term = |group: &Group| group.replicas.iter().map(|replica| replica.term).max();
+    let is_kept =
+        |group: &Group| group.leader != Some(1) || term(after.group(group.id)) == term(group);
+    assert!(after.has_slow_disk() || status.data_groups().all(is_kept), "{status:?}\n{after:?}");
 }
 
 #[test]

@@ -114,6 +114,7 @@ impl Warden {
                 self.metrics.sent.increment(1);
                 // Lost: the next one says the same.
                 let _ = shared.peers.send(peer, Lane::Raft, &frame);
+                shared.peers.show_life(peer, || [frame.clone()]);
             }
         }
         if self.ticks.is_multiple_of(limits::METRICS_TICKS) {

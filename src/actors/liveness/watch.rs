@@ -67,12 +67,15 @@ struct Beat {
 }
 
 impl Watch {
-    /// A peer has sent a pulse.
-    pub fn heard(&mut self, from: NodeId, pulse: &Pulse, now: MonoMillis) {
+    /// A peer has sent a pulse. Answers whether no later one has overtaken it.
+    pub fn heard(&mut self, from: NodeId, pulse: &Pulse, now: MonoMillis) -> bool {
         let health = self.health.peers.entry(from).or_default();
         let beat = self.peers.entry(from).or_insert_with(|| Beat::new(now));
         let is_new = health.boot.replace(pulse.boot) != Some(pulse.boot);
-        (health.disk_slow, health.disk_low) = (pulse.disk_slow, pulse.disk_low);
+        let is_current = is_new || pulse.beat >= beat.newest;
+        if is_current {
+            (health.disk_slow, health.disk_low) = (pulse.disk_slow, pulse.disk_low);
+        }
         if is_new || pulse.beat > beat.newest {
             (beat.newest, beat.grew_at) = (pulse.beat, now);
             health.state = PeerState::Well;
@@ -80,6 +83,7 @@ impl Watch {
         let news = pulse.ended.iter().filter(|ended| !beat.ended.contains(ended));
         self.ended.extend(news.map(|&(group, term)| Ended { group, leader: from, term }));
         beat.ended.clone_from(&pulse.ended);
+        is_current
     }
 
     /// Whether this node's own disk is nearly full, and how much its replicas take from a leader at a

@@ -104,9 +104,10 @@ impl NodeInbound {
 
     fn pulse(&self, from: NodeId, pulse: &Pulse) {
         let (wall, now) = (self.shared.wall(), self.shared.mono());
-        self.shared.peers.clocks.heard(from, pulse.clock, wall, now);
         self.shared.policies.offered(from, pulse.table, now);
-        self.shared.watch().heard(from, pulse, now);
+        if self.shared.watch().heard(from, pulse, now) {
+            self.shared.peers.clocks.heard(from, pulse.clock, wall, now);
+        }
     }
 
     /// Also from strangers: while this node was away, all others may have got new disks.

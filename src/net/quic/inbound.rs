@@ -19,7 +19,7 @@ pub struct Requester {
 
 /// The node's side of an endpoint. Everything is called on the endpoint's runtime and must not block:
 /// hand it on. For one peer, the calls come in this order: `connected`, any number of `frames`,
-/// `disconnected`; a lane's frames come in the order sent.
+/// `disconnected`; a lane's frames come in the order sent, but for those that were sent past it.
 pub trait Inbound: Send + Sync + 'static {
     /// Whether somebody whose certificate, cluster and address of the hello were found right may stay. This is the
     /// place to compare incarnations and to bar the removed. Called on both sides, for peers and clients.

@@ -1,5 +1,6 @@
 //! The lanes of one connection between two nodes: a task per stream and direction.
 
+use super::bypass::Wait;
 use super::handshake::frame_refusal;
 use super::inbound::Inbound;
 use super::outbox::Outbox;
@@ -85,13 +86,14 @@ pub(crate) type LanesOpen = Arc<[AtomicBool; Lane::ALL.len()]>;
 /// Reads a stream that the other side has opened, and gives its frames to the sink.
 pub(crate) async fn receive_lane(
     stream: RecvStream,
+    wait: Wait,
     from: NodeId,
     open: LanesOpen,
     inbound: Arc<dyn Inbound>,
     stats: Arc<Stats>,
 ) -> LaneEnd {
     let mut stream = FrameStream::new(stream, FRAME_BYTES_MAX);
-    match receive(&mut stream, from, &open, &*inbound, &stats).await {
+    match receive(&mut stream, wait, from, &open, &*inbound, &stats).await {
         Ok(end) => end,
         Err(ReadFault::Lost) => LaneEnd::Gone,
         Err(ReadFault::Frame(error)) => LaneEnd::Fault(frame_refusal(error)),
@@ -100,6 +102,7 @@ pub(crate) async fn receive_lane(
 
 async fn receive(
     stream: &mut FrameStream,
+    mut wait: Wait,
     from: NodeId,
     open: &LanesOpen,
     inbound: &dyn Inbound,
@@ -139,6 +142,9 @@ async fn receive(
                     return protocol("a frame of this kind is out of place");
                 }
             }
+        }
+        if lane == Some(Lane::Raft) {
+            wait.came(!frames.is_empty());
         }
         if let (Some(lane), false) = (lane, frames.is_empty()) {
             let stats = stats.lane(lane);

@@ -16,6 +16,7 @@
 //! found good; a frame that cannot be sent now is refused now; every queue is bounded; a fault of one
 //! connection closes that connection, with the reason, and no other.
 
+mod bypass;
 mod client;
 mod common;
 mod dial;

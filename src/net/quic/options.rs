@@ -4,6 +4,7 @@
 //! unread (`stream_window`) is well below what the connection may have unread or unacknowledged, so the
 //! raft lane always finds room.
 
+use super::bypass;
 use quinn::{AckFrequencyConfig, Connection, IdleTimeout, TransportConfig, VarInt};
 use std::sync::Arc;
 use std::time::Duration;
@@ -113,7 +114,8 @@ impl Options {
             .stream_receive_window(VarInt::from_u32(self.stream_window))
             .receive_window(VarInt::from_u32(window))
             .send_window(self.send_window)
-            .datagram_receive_buffer_size(None)
+            .datagram_receive_buffer_size(Some(bypass::BUFFER_BYTES))
+            .datagram_send_buffer_size(bypass::BUFFER_BYTES)
             .enable_segmentation_offload(self.segmentation_offload);
         Arc::new(config)
     }

@@ -9,6 +9,7 @@
 //! lost one that the other side still believes in; then the dial with the higher number of the newer
 //! process wins.
 
+use super::bypass::{Bypass, Wait};
 use super::common::Common;
 use super::dial::{first, listed, resolve};
 use super::handshake::{GreetError, Greeted, close, closed_by_peer, describe, greet, same_cluster};
@@ -42,6 +43,7 @@ const STOOD_WELL: Duration = Duration::from_secs(2);
 struct Queues {
     id: NodeId,
     lanes: [Arc<Outbox>; Lane::ALL.len()],
+    bypass: Arc<Bypass>,
     connected: AtomicBool,
     /// The protocol of the connection; 0 while there is none.
     protocol: AtomicU16,
@@ -69,7 +71,7 @@ impl PeerHandle {
         });
         let address = Mutex::new(address);
         let (connected, protocol) = (AtomicBool::new(false), AtomicU16::new(0));
-        let queues = Queues { id, lanes, connected, protocol, address };
+        let queues = Queues { id, lanes, bypass: Arc::default(), connected, protocol, address };
         Self { queues: Arc::new(queues), stats }
     }
 
@@ -123,6 +125,23 @@ impl PeerHandle {
         let outcome = self.queues.lanes[lane.index()].push_wait(frame.into()).await;
         self.count(lane, outcome);
         outcome
+    }
+
+    /// Whether a frame from the peer has been coming for so long that nothing else is to be expected of it.
+    #[must_use]
+    pub fn is_late(&self) -> bool {
+        self.queues.bypass.is_late()
+    }
+
+    /// Whether the peer waits for the end of a long frame on the Raft lane.
+    #[must_use]
+    pub fn is_held_up(&self) -> bool {
+        self.queues.bypass.is_open()
+    }
+
+    /// Then sends a frame of up to a kilobyte past it, which is delivered as one of that lane, or lost.
+    pub fn send_past(&self, frame: impl Into<Bytes>) {
+        self.queues.bypass.send(frame.into());
     }
 
     fn count(&self, lane: Lane, outcome: Result<(), SendError>) {
@@ -270,6 +289,11 @@ impl PeerTask {
             let outbox = queues.lanes[lane.index()].clone();
             lanes.spawn(send_lane(connection.clone(), lane, outbox, common.stats.clone()));
         }
+        let datagrams = queues.bypass.clone().serve(connection, id, common.inbound.clone());
+        lanes.spawn(async move {
+            datagrams.await;
+            LaneEnd::Gone
+        });
         let end = self.watch(&greeted, &mut lanes).await;
 
         queues.connected.store(false, Ordering::Relaxed);
@@ -280,6 +304,7 @@ impl PeerTask {
         }
         // Every task is gone before the sink hears of the end: no frame comes after it.
         lanes.shutdown().await;
+        queues.bypass.end();
         common.stats.disconnected.one();
         let reason = match &end {
             End::Lost(reason) => reason,
@@ -342,7 +367,8 @@ impl PeerTask {
                 Ok(()) = oldest.changed() => continue,
                 Ok(stream) = connection.accept_uni() => {
                     let (inbound, stats) = (self.common.inbound.clone(), self.common.stats.clone());
-                    lanes.spawn(receive_lane(stream, id, open.clone(), inbound, stats));
+                    let wait = Wait::new(self.handle.queues.bypass.clone(), connection.clone());
+                    lanes.spawn(receive_lane(stream, wait, id, open.clone(), inbound, stats));
                     continue;
                 }
                 Some(ended) = lanes.join_next() => match ended {

@@ -18,7 +18,7 @@ impl Inner {
         let shared = &self.shared;
         let is_needed = match leader {
             Some(leader) if leader == shared.node => false,
-            Some(leader) => !shared.peers.is_connected(leader) || shared.health().is_lost(leader),
+            Some(leader) => !shared.peers.is_connected(leader) || shared.is_mute(leader),
             // Else there will be one in a moment.
             None => flight.pause_millis >= RETRY_MILLIS.1 || shared.finding.ways.is_known(group),
         };
