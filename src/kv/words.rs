@@ -6,7 +6,7 @@ use super::keys::NoKeys;
 use super::reply::ReplyError;
 use super::spec::{Spec, flag, lookup, lookup_subcommand};
 use super::types::{
-    awaited, group_of_reader, patience, postpone_fields, postpone_restored, reading_patience,
+    awaited, patience, postpone_fields, postpone_restored, reading_patience, wanted_by_reader,
 };
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -118,11 +118,10 @@ impl Words {
 
     /// With whom it shares what it finds: where one finds nothing, others of the same have nothing either.
     #[must_use]
-    pub fn rivals(&self) -> Option<(&'static str, Bytes)> {
-        match self.spec.name {
-            "xread" => None,
-            "xreadgroup" => group_of_reader(&self.words).map(|group| ("stream", group)),
-            _ => Some((self.spec.group, Bytes::new())),
+    pub fn rivals(&self) -> (&'static str, Bytes) {
+        match self.spec.group {
+            "stream" => (self.spec.name, wanted_by_reader(&self.words).unwrap_or_default()),
+            group => (group, Bytes::new()),
         }
     }
 

@@ -1,4 +1,4 @@
-//! A node whose log was damaged while it was off: it says so, serves nothing wrong, the others go on with all the data,
+//! A node whose log was damaged: it says so, serves nothing wrong, the others go on with all the data,
 //! and its replicas begin anew. What damage does to each byte of a log is tested in `store/wal`; here it is whole processes.
 
 use std::fs;
@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
+use crate::gate;
 use crate::membership::votes_again;
 use crate::nodes::Nodes;
 use crate::reply::Reply;
@@ -26,7 +27,7 @@ fn damaged_by(value_bytes: usize, damage: impl Fn(&[Segment])) -> Cluster {
     // What is applied everywhere may be synced a moment later on the slowest.
     std::thread::sleep(Duration::from_millis(500));
     cluster.kill_all();
-    damage(&segments(&cluster.folder.join("node-1").join("data").join("log")));
+    damage(&segments(&log_folder(&cluster, 1)));
     cluster.start_again();
     cluster
 }
@@ -85,6 +86,32 @@ fn a_missing_log() {
         }
     });
     others_serve(&cluster, SMALL);
+    // Else the next start, which a service manager makes at once, would go on with an empty one.
+    for file in fs::read_dir(log_folder(&cluster, 1)).expect("the log's folder").flatten() {
+        assert!(fs::read(file.path()).expect("a spare").iter().all(|byte| *byte == 0));
+    }
+}
+
+#[test]
+fn a_follower_gets_a_snapshot_for_what_its_leader_cannot_read_back() {
+    let mut cluster = Cluster::start_plain(gate::half());
+    let leader = cluster.wait_until_settled().group(1).leader.expect("it is led");
+    let follower = if leader == 3 { 2 } else { 3 };
+    cluster.kill(follower);
+    // More than a leader keeps in memory.
+    write_all(&cluster, 6 * SMALL);
+    let first = &segments(&log_folder(&cluster, leader))[0];
+    overwrite(&first.path, first.used_after(1 << 20), 64);
+    let commit = cluster.status().group(1).commit();
+    cluster.revive(follower);
+    cluster.wait_for_status("it has caught up", Duration::from_secs(30), |status| {
+        status.group(1).replicas.iter().any(|it| it.node == follower && it.applied >= commit)
+    });
+    assert!(cluster.log_of(leader).contains("the peer gets a snapshot in its place"));
+}
+
+fn log_folder(nodes: &Nodes, node: u16) -> PathBuf {
+    nodes.folder.join(format!("node-{node}/data/log"))
 }
 
 /// The other two serve everything without a hitch; node 1 gives right answers or none, and says what is wrong.

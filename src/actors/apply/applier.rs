@@ -291,6 +291,9 @@ impl<S: ApplySink> Applier<S> {
                 ApplyItem::LeadBegan(term) => {
                     self.groups.entry(group).and_modify(|hosted| hosted.led = Some(term));
                 }
+                ApplyItem::Came(to, unit) => {
+                    self.groups.entry(group).and_modify(|it| it.waiting.arrived((to, unit)));
+                }
                 ApplyItem::LeadEnded => self.send_away(group, Refusal::NotLeader(None)),
                 ApplyItem::Ahead(millis) => {
                     let hosted = self.groups.get_mut(&group);
@@ -322,7 +325,10 @@ impl<S: ApplySink> Applier<S> {
             ApplyItem::Reads { reads, .. } => {
                 self.answers.extend(reads.iter().map(not_read));
             }
-            ApplyItem::Ahead(_) | ApplyItem::LeadBegan(_) | ApplyItem::LeadEnded => {}
+            ApplyItem::Came(..)
+            | ApplyItem::Ahead(_)
+            | ApplyItem::LeadBegan(_)
+            | ApplyItem::LeadEnded => {}
         }
     }
 

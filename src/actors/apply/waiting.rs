@@ -32,7 +32,7 @@ pub(in crate::actors::apply) struct Waiting {
 }
 
 /// See [`Words::rivals`].
-type Rivals = Option<(&'static str, Bytes)>;
+type Rivals = (&'static str, Bytes);
 
 #[derive(Debug, Default)]
 struct Queue {
@@ -133,6 +133,11 @@ impl Waiting {
         self.stirred.extend(keys.into_iter().filter(|key| self.queues.contains_key(key)));
     }
 
+    /// This unit has reached the leader. Its client is not absent, however long the commit takes.
+    pub(in crate::actors::apply) fn arrived(&mut self, name: Name) {
+        self.told.arrived(name);
+    }
+
     /// These units have been carried out. Who was told may have left what it was told of, and taken something else.
     pub(in crate::actors::apply) fn came(&mut self, routes: &[Route]) {
         for route in routes {
@@ -170,7 +175,7 @@ impl Waiting {
         let (called, mut calls) = (self.finders(&keys, ends), Vec::new());
         for name in &called {
             // Who only reads takes nothing from others.
-            if let Some(client) = self.clients.get(name).filter(|client| client.rivals.is_some()) {
+            if let Some(client) = self.clients.get(name).filter(|client| client.words.is_write()) {
                 calls.extend(self.told.add(*name, client.words.clone(), now));
             }
             self.remove(*name);
@@ -200,9 +205,8 @@ impl Waiting {
                 if known.contains(name) {
                     continue;
                 }
-                let is_empty = client.rivals.as_ref().is_some_and(|rivals| empty.contains(rivals));
-                if is_empty || !ends(&client.words, Some(key)) {
-                    empty.extend(&client.rivals);
+                if empty.contains(&client.rivals) || !ends(&client.words, Some(key)) {
+                    empty.insert(&client.rivals);
                     if called.len() == before || spare == 0 {
                         // Thousands may wait behind it, for whom there is nothing either.
                         if empty.len() == kinds {
@@ -308,6 +312,37 @@ mod tests {
         assert!(waiting.pass_over(MonoMillis(PATIENCE_MILLIS)));
         assert_eq!(told(&mut waiting, 2, PATIENCE_MILLIS), [3, 4], "one more, should it not come");
         assert_eq!(waiting.next_look(), Some(MonoMillis(19 + PATIENCE_MILLIS)));
+    }
+
+    #[test]
+    fn a_slow_commit_wakes_no_others() {
+        let mut waiting = Waiting::default();
+        (1..=5).for_each(|unit| keep(&mut waiting, unit, "BLPOP a 0", unit));
+        assert_eq!(called(&mut waiting, "a", 2, 0), [1, 2]);
+        waiting.arrived((FROM, UnitId(1)));
+        assert!(waiting.pass_over(MonoMillis(PATIENCE_MILLIS)));
+        assert_eq!(told(&mut waiting, 2, PATIENCE_MILLIS), [3, 4], "in place of the second");
+        (3..=4).for_each(|unit| waiting.arrived((FROM, UnitId(unit))));
+        assert!(!waiting.pass_over(MonoMillis(900)));
+        assert!(waiting.pass_over(MonoMillis(2_000)), "they may have been refused");
+    }
+
+    #[test]
+    fn readers_of_the_same_are_tried_once_while_there_is_nothing() {
+        let mut waiting = Waiting::default();
+        for unit in 0..100 {
+            keep(&mut waiting, unit, &format!("XREAD BLOCK {unit} STREAMS a {}", unit % 2), unit);
+        }
+        let mut tried = 0;
+        let mut ends = |_: &Words, _: Option<&Bytes>| {
+            tried += 1;
+            false
+        };
+        waiting.stir(waiting.keys());
+        assert!(waiting.called(&mut ends, MonoMillis(0)).0.is_empty());
+        assert_eq!(tried, 2);
+        assert_eq!(called(&mut waiting, "a", 100, 0).len(), 100);
+        assert_eq!(waiting.next_look(), None, "nothing is left to them");
     }
 
     #[test]

@@ -65,6 +65,7 @@ pub struct GroupActor {
     pub(super) heard_era: Option<Era>,
     /// Its leader lacked what is committed here.
     contradictions: Seldom,
+    pub(super) snapshots_without_room: Seldom,
     /// When peers of an earlier era were last told so.
     pub(super) told_era: BTreeMap<NodeId, MonoMillis>,
 }
@@ -93,6 +94,7 @@ impl GroupActor {
             line: Line::Unknown,
             heard_era: None,
             contradictions: Seldom::default(),
+            snapshots_without_room: Seldom::default(),
             told_era: BTreeMap::new(),
         }
     }
@@ -318,7 +320,10 @@ impl GroupActor {
                     let outcome = Outcome::NotDone(Refusal::NoReplica);
                     (read.to, Answer { unit: read.unit, outcome })
                 })),
-                ApplyItem::Ahead(_) | ApplyItem::LeadBegan(_) | ApplyItem::LeadEnded => {}
+                ApplyItem::Came(..)
+                | ApplyItem::Ahead(_)
+                | ApplyItem::LeadBegan(_)
+                | ApplyItem::LeadEnded => {}
             }
         }
         // What failed once may fail again; then the askers find out by waiting.
@@ -443,7 +448,13 @@ impl GroupActor {
                     Failure::Other(_) => self.died(&words, context),
                 }
             }
+            GroupMessage::Unreadable(generation, peer, error)
+                if generation == self.generation && self.core.is_some() =>
+            {
+                self.cannot_read(peer, &error, context);
+            }
             GroupMessage::Installed(..)
+            | GroupMessage::Unreadable(..)
             | GroupMessage::View(..)
             | GroupMessage::Stored(..)
             | GroupMessage::StateFailed(..) => {}

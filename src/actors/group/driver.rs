@@ -30,6 +30,7 @@ use super::passing::Passing;
 use super::payload::PayloadKind;
 use super::proposals::Proposals;
 use super::reads::Reads;
+use super::receivers::Receivers;
 use super::tidying::Tidying;
 use crate::actors::liveness::Health;
 use crate::controls::{Control, active};
@@ -98,6 +99,7 @@ pub struct Driver {
     log: LogSpan,
     log_floor: u64,
     log_worth: u64,
+    receivers: Receivers,
     /// Up to where the state was last said to be synced.
     state_on_disk: Index,
     memberships: Memberships,
@@ -165,6 +167,7 @@ impl Driver {
             log: LogSpan::of(sizes),
             log_floor: LOG_FLOOR_BYTES,
             log_worth: 0,
+            receivers: Receivers::default(),
             state_on_disk: Index(0),
             caretaker: Caretaker::default(),
             care_at: MonoMillis(0),
@@ -281,7 +284,7 @@ impl Driver {
         match event {
             Event::Tick => {
                 self.tick(now);
-                self.shorten_log(out);
+                self.shorten_log(now.mono, out);
             }
             Event::Peer(disk, messages) => self.step(disk, messages, now, out),
             // The turn sees to it.
@@ -298,7 +301,11 @@ impl Driver {
                 self.raft.fetched(peer, entries);
             }
             Event::Persisted(..) | Event::Applied(_) | Event::Fetched { .. } => {}
-            Event::StatePersisted(index) => self.state_persisted(index, out),
+            Event::Unreadable(peer) => {
+                self.raft.fetched(peer, Vec::new());
+                self.raft.send_snapshot(peer);
+            }
+            Event::StatePersisted(index) => self.state_persisted(index, now.mono, out),
             Event::SnapshotSent { peer, installed } => self.raft.report_snapshot(peer, installed),
             Event::SnapshotInstalled(meta, applied) => {
                 self.snapshot_installed(meta, applied, now.mono, out);

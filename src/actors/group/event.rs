@@ -78,6 +78,8 @@ pub enum Event {
         /// The entries, contiguous; none if they are gone.
         entries: Vec<Entry>,
     },
+    /// The entries that this peer needs cannot be read back.
+    Unreadable(NodeId),
     /// Everything up to `index` of the state is on disk, so the log before it may go.
     StatePersisted(Index),
     /// A snapshot transfer to `peer` has ended.
@@ -264,6 +266,8 @@ pub enum ApplyItem {
     /// From now on the group's time is so many milliseconds ahead of the nodes' clocks: answers
     /// tell points in time by these.
     Ahead(i64),
+    /// The unit of a client that was told of something to take is here, and waits for its commit.
+    Came(ReplyTo, UnitId),
     /// Another replica leads, and clients wait there.
     LeadEnded,
     /// This replica leads in this term: the key events of its entries are sent from here.

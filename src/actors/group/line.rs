@@ -57,6 +57,11 @@ impl Line {
         }
     }
 
+    /// Whether a place is kept for this unit.
+    pub(super) fn expects(&self, from: ReplyTo, unit: UnitId) -> bool {
+        self.expected.contains_key(&(from, unit))
+    }
+
     /// A unit that writes has come. Most pass at once.
     pub(super) fn come(&mut self, from: ReplyTo, unit: Unit, passed: &mut Passed) {
         if self.is_empty() {

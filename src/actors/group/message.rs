@@ -8,6 +8,7 @@ use crate::ids::{Era, Generation, GroupId, Incarnation, NodeId};
 use crate::net::message::{GroupStatus, SnapshotFrame};
 use crate::raft::{self, SnapshotMeta, SnapshotNeeded, Status};
 use crate::rows::RowGeneration;
+use crate::store::wal::ReadError;
 use actix::Message;
 use siphasher::sip::SipHasher13;
 use std::hash::Hasher;
@@ -43,6 +44,8 @@ pub enum GroupMessage {
     View(SnapshotNeeded, Generation, Result<View, String>, OwnedSemaphorePermit),
     /// The state machine failed; it is opened again with the replica.
     StateFailed(Generation, Failure),
+    /// The log cannot give back the entries that this replica needs.
+    Unreadable(Generation, NodeId, ReadError),
     /// How is it going?
     Status(oneshot::Sender<Option<GroupStatus>>),
     /// The replica with this disk does not belong to its group any more: a majority has said so, after this

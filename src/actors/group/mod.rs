@@ -21,6 +21,7 @@ mod passing_tests;
 pub mod payload;
 mod proposals;
 mod reads;
+mod receivers;
 pub mod recovered;
 pub mod recovery;
 mod snapshots;

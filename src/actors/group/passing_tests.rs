@@ -86,7 +86,10 @@ impl Trio {
                 ApplyItem::Reads { reads, .. } => {
                     self.outcomes.extend(reads.iter().map(|read| (read.unit.0, None)));
                 }
-                ApplyItem::Ahead(_) | ApplyItem::LeadBegan(_) | ApplyItem::LeadEnded => {}
+                ApplyItem::Came(..)
+                | ApplyItem::Ahead(_)
+                | ApplyItem::LeadBegan(_)
+                | ApplyItem::LeadEnded => {}
             }
         }
         true

@@ -113,6 +113,13 @@ impl GroupActor {
             if let (SnapshotFrame::Offer { view, .. }, Some(core)) = (frame, &mut self.core) {
                 core.intake.passed_over(from, view);
             }
+            if let Some(unsaid) = self.snapshots_without_room.again() {
+                tracing::warn!(
+                    group = %self.seed.group, unsaid,
+                    "no room for a snapshot, which is stored beside the rows that it replaces. Make room, or \
+                     start this node with an empty data directory"
+                );
+            }
             return self.abandon_snapshots();
         }
         // The core is asked before anything is fetched; its answer comes back to `offered`.

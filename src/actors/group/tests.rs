@@ -255,6 +255,21 @@ fn a_leader_keeps_log_for_a_follower_that_is_heard_as_long_as_that_is_worth_it()
     assert_eq!(bench.compacted, Some(Index(bench.applied.0 - 32)), "it has fallen silent");
 }
 
+#[test]
+fn the_log_behind_a_snapshot_outlasts_a_short_silence_of_its_receiver() {
+    let (mut bench, receiver) = (Bench::new(), NodeId(3));
+    bench.driver.set_log_worth(400 << 20);
+    bench.handle(Event::Unreadable(receiver));
+    assert!(bench.driver.owes_snapshot(receiver));
+    (0..150).for_each(|unit| bench.send(unit, set(2 << 20)));
+    (0..2 * limits::ELECTION_TICKS).for_each(|_| bench.handle(Event::Tick));
+    bench.handle(Event::StatePersisted(bench.applied));
+    assert_eq!(bench.compacted, None);
+    bench.now += 60_000;
+    bench.handle(Event::StatePersisted(bench.applied));
+    assert_eq!(bench.compacted, Some(Index(bench.applied.0 - 32)), "it is given up");
+}
+
 /// Else the log of a node that is restarted often would grow for ever.
 #[test]
 fn a_log_that_is_too_long_is_cut_where_its_replica_began() {

@@ -39,9 +39,15 @@ pub(super) struct Desk {
     looked_at: usize,
     /// The events of the last command, if anybody listens.
     pub(super) events: Vec<RowEvent>,
+    /// No client has asked: what is looked up is neither hit nor miss.
+    pub(super) is_rehearsal: bool,
 }
 
 impl Desk {
+    pub(super) fn for_rehearsal() -> Self {
+        Self { is_rehearsal: true, ..Self::default() }
+    }
+
     pub(super) fn is_full(&self, level: u32) -> bool {
         level >= DESK_LEVEL && self.bytes > DESK_BYTES_MAX
             || level >= NODES_LEVEL && self.node_bytes > CHANGED_BYTES_MAX

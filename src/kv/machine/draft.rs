@@ -184,7 +184,7 @@ impl Machine {
         outlet: Option<&dyn Outlet>,
     ) -> Answer {
         let ground = self.ground(rows, (Bucket(0), Epoch(0)), time, budget, outlet);
-        let lookups = if words.is_write() { 0 } else { words.keys().count() };
+        let lookups = if words.is_write() || desk.is_rehearsal { 0 } else { words.keys().count() };
         let mut draft =
             Draft { machine: self, rows, desk, random: words.random(), lookups, ground };
         let run = words.spec().run.expect("it has been looked up for that");

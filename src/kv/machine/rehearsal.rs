@@ -20,7 +20,7 @@ pub struct Rehearsal<'a, R> {
 impl Machine {
     /// Begins to try commands.
     pub fn rehearse<'a, R: Rows>(&'a self, rows: &'a R) -> Rehearsal<'a, R> {
-        Rehearsal { machine: self, rows, desk: Desk::default() }
+        Rehearsal { machine: self, rows, desk: Desk::for_rehearsal() }
     }
 }
 

@@ -39,4 +39,4 @@ pub(in crate::kv) use out::Out;
 pub(in crate::kv) use sets::COMMANDS as SETS;
 pub(in crate::kv) use sorted_sets::COMMANDS as SORTED_SETS;
 pub(in crate::kv) use sorting::COMMANDS as SORTING;
-pub(in crate::kv) use streams::{COMMANDS as STREAMS, awaited, group_of_reader, reading_patience};
+pub(in crate::kv) use streams::{COMMANDS as STREAMS, awaited, reading_patience, wanted_by_reader};

@@ -4,12 +4,15 @@ use super::GroupActor;
 use crate::actors::apply::ApplyCommand;
 use crate::actors::group::era::Line;
 use crate::actors::group::event::{ApplyItem, Event, Leaver};
+use crate::actors::group::message::GroupMessage;
 use crate::actors::group::payload::PayloadKind;
 use crate::actors::old_disk;
 use crate::actors::outbox::Speaker;
 use crate::age::Reach;
+use crate::ids::NodeId;
 use crate::net::message::PeerMessage;
 use crate::raft::{self, Role};
+use crate::store::wal::ReadError;
 use actix::{AsyncContext, Context};
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -151,14 +154,35 @@ impl GroupActor {
             (self.seed.log.reader(), self.seed.group, self.generation);
         let (addr, peer) = (context.address(), fetch.to);
         tokio::task::spawn_blocking(move || {
-            let entries = reader
-                .read(group, fetch.from_index, fetch.bytes_max)
-                .unwrap_or_else(|error| {
+            let entries = match reader.read(group, fetch.from_index, fetch.bytes_max) {
+                Ok(entries) => entries,
+                Err(error @ (ReadError::Io { .. } | ReadError::Damaged { .. })) => {
+                    return addr.do_send(GroupMessage::Unreadable(generation, peer, error));
+                }
+                Err(error) => {
                     tracing::warn!(%group, from = %fetch.from_index, "cannot read the log back: {error}");
                     Vec::new()
-                });
+                }
+            };
             addr.do_send(Event::Fetched { generation, peer, entries }.into());
         });
+    }
+
+    /// Entries for this replica cannot be read back. To try again would not help.
+    pub(super) fn cannot_read(
+        &mut self,
+        peer: NodeId,
+        error: &ReadError,
+        context: &mut Context<Self>,
+    ) {
+        if peer == self.seed.shared.node {
+            return self.died(&format!("{error}. Look after this disk"), context);
+        }
+        tracing::error!(
+            group = %self.seed.group, %peer,
+            "{error}: the peer gets a snapshot in its place. Look after this disk"
+        );
+        self.run(Event::Unreadable(peer), context);
     }
 }
 
@@ -166,7 +190,7 @@ impl GroupActor {
 fn is_awaited(item: &ApplyItem) -> bool {
     match item {
         ApplyItem::Reads { .. } | ApplyItem::LeadEnded => true,
-        ApplyItem::Ahead(_) | ApplyItem::LeadBegan(_) => false,
+        ApplyItem::Ahead(_) | ApplyItem::LeadBegan(_) | ApplyItem::Came(..) => false,
         ApplyItem::Entries(entries) => {
             let bytes = entries.iter().map(|(entry, _)| entry.data.len()).sum::<usize>();
             bytes > UNHURRIED_BYTES_MAX || entries.iter().any(|(_, routes)| !routes.is_empty())

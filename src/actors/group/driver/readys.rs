@@ -67,6 +67,7 @@ impl Driver {
             let refusal = Refusal::NotLeader(self.lead.leader);
             self.reads.lost(context, refusal, &mut out.answers);
         }
+        ready.snapshots.iter().for_each(|needed| self.receivers.add(needed.to, now));
         out.snapshots.append(&mut ready.snapshots);
         out.fetches.append(&mut ready.fetches);
     }
@@ -162,14 +163,14 @@ impl Driver {
     }
 
     /// A long log goes when it is not needed any more, also if nothing is written.
-    pub(super) fn shorten_log(&mut self, out: &mut Effects) {
+    pub(super) fn shorten_log(&mut self, now: MonoMillis, out: &mut Effects) {
         if self.log.index_before(limits::LOG_KEPT_BYTES_MAX).is_some() {
-            self.state_persisted(self.state_on_disk, out);
+            self.state_persisted(self.state_on_disk, now, out);
         }
     }
 
     /// Forgets the log up to what the state has on disk, except what followers may still need.
-    pub(super) fn state_persisted(&mut self, persisted: Index, out: &mut Effects) {
+    pub(super) fn state_persisted(&mut self, persisted: Index, now: MonoMillis, out: &mut Effects) {
         self.state_on_disk = persisted;
         let status = self.raft.status();
         let mut through = persisted.min(status.applied);
@@ -186,7 +187,8 @@ impl Driver {
             // A replica that is restarted often never gets a whole floor behind what is known.
             through = through.min(if must_go.is_some() { floor.max(known) } else { floor });
         }
-        if let Some(needed) = self.raft.matched_by_all_heard() {
+        let needs = [self.raft.matched_by_all_heard(), self.receivers.need(&status, through, now)];
+        if let Some(needed) = needs.into_iter().flatten().min() {
             let too_many = before(LOG_ENTRIES_MAX);
             let worth = if self.disk.is_low() { 0 } else { self.log_worth };
             let too_large = self.log.index_before(worth).unwrap_or_default();

@@ -73,6 +73,9 @@ impl Driver {
             } else if self.disk.is_low() && self.kind.grows(&unit.work, tells_scripts) {
                 refuse(from, &unit, Refusal::DiskLow, out);
             } else {
+                if self.line.expects(from, unit.id) {
+                    out.apply.push(ApplyItem::Came(from, unit.id));
+                }
                 self.line.come(from, unit, &mut self.queued);
             }
         }

@@ -1,7 +1,7 @@
 //! What a machine notes. Which event each command has, a real Redis says (`tests/e2e/key_events.rs`).
 
 use super::{Replica, b, get, set, set_for, words};
-use crate::kv::{Command, EventClasses, Interest, Notices};
+use crate::kv::{Command, EventClasses, Interest, Notices, Words};
 
 fn listening() -> Replica {
     let mut replica = Replica::new();
@@ -56,6 +56,8 @@ fn writes_that_change_something_are_changes_and_reads_are_counted() {
     ] {
         replica.run(command);
     }
+    let waiting = Words::of_line("XREAD BLOCK 0 STREAMS none 0");
+    assert!(!replica.machine.rehearse(&replica.rows).ends(&waiting, None));
     let Notices { changed, all_changed, hits, misses, .. } = replica.machine.take_notices();
     assert_eq!((changed, all_changed, hits, misses), (vec![b("a"), b("s")], false, 2, 1));
     replica.run(Command::Flush);

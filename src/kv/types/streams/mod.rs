@@ -16,7 +16,7 @@ use crate::kv::keys::Run;
 use crate::kv::spec::facts::{KeySpec, Name, Spec, category, flag};
 pub(super) use dumping::{Restored, dump_stream};
 use flag::{BLOCKING, DENYOOM, FAST, LOADING, READONLY, STALE, WRITE};
-pub(in crate::kv) use reading::{awaited, group_of_reader, reading_patience};
+pub(in crate::kv) use reading::{awaited, reading_patience, wanted_by_reader};
 
 const READ: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RO", "access"])];
 const LENGTH: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RO"])];

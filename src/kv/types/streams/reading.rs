@@ -93,9 +93,11 @@ pub(in crate::kv) fn reading_patience(words: &[Bytes]) -> Option<u64> {
     Request::parse(words).ok()?.patience
 }
 
-/// The group for which such a command reads.
-pub(in crate::kv) fn group_of_reader(words: &[Bytes]) -> Option<Bytes> {
-    Request::parse(words).ok()?.member.map(|(group, _)| group.clone())
+/// What decides whether such a command finds something: its group, or else its streams and ids.
+pub(in crate::kv) fn wanted_by_reader(words: &[Bytes]) -> Option<Bytes> {
+    let request = Request::parse(words).ok()?;
+    let places = || crate::codec::encode(&(request.streams, request.ids)).into();
+    Some(request.member.map_or_else(places, |(group, _)| group.clone()))
 }
 
 /// The streams of XREAD of which it wants what comes from now on: the places of their names and of their ids.
