@@ -76,6 +76,10 @@ impl Heard {
             Self::Command(line) => line.len(),
         }
     }
+
+    fn unweighed(&self) -> usize {
+        if matches!(self, Self::News { .. }) { 0 } else { self.bytes() }
+    }
 }
 
 /// A client that listens.
@@ -93,6 +97,8 @@ struct Inbox {
     /// Of the list itself, once it is long.
     weight: Option<Weight>,
     bytes: usize,
+    /// Those of them that are no messages of channels, and so not in the hub's sum.
+    unweighed: usize,
     /// The message that is being written. Here, so that it counts no more as soon as its client is let go.
     taking: Option<Arc<Kept>>,
     /// Since when it has been well behind.
@@ -114,6 +120,7 @@ impl Ear {
     pub(crate) fn hear(&self, heard: Heard) {
         let mut inbox = self.inbox();
         inbox.bytes += heard.bytes();
+        inbox.unweighed += heard.unweighed();
         let is_slow = inbox.bytes > BEHIND_BYTES
             && inbox.behind.get_or_insert_with(Instant::now).elapsed() > BEHIND_FOR;
         if is_slow || inbox.bytes > BEHIND_BYTES_MAX || inbox.is_full {
@@ -171,6 +178,7 @@ impl Ear {
         let mut inbox = self.inbox();
         let next = inbox.heard.pop_front();
         inbox.bytes -= next.as_ref().map_or(0, Heard::bytes);
+        inbox.unweighed -= next.as_ref().map_or(0, Heard::unweighed);
         inbox.taking = match &next {
             Some(Heard::News { kept, .. }) => Some(kept.clone()),
             _ => None,
@@ -178,8 +186,8 @@ impl Ear {
         if inbox.bytes <= BEHIND_BYTES {
             inbox.behind = None;
         }
-        if inbox.heard.is_empty() && inbox.weight.take().is_some() {
-            inbox.heard = VecDeque::new();
+        if inbox.heard.is_empty() && inbox.heard.capacity() > SHORT_MAX {
+            (inbox.heard, inbox.weight) = (VecDeque::new(), None);
         }
         next
     }
@@ -187,5 +195,39 @@ impl Ear {
     /// Resolves when there may be a message.
     pub(crate) async fn stirred(&self) {
         self.stirred.notified().await;
+    }
+}
+
+/// Lets those go who are furthest behind with invalidations and lines of MONITOR, until all together
+/// are so many bytes behind at most.
+pub(crate) fn thin_out<'a>(ears: impl Iterator<Item = &'a Ear>, bytes_max: usize) {
+    let behind = ears.map(|ear| (ear.inbox().unweighed, ear));
+    let mut behind = Vec::from_iter(behind.filter(|(bytes, _)| *bytes > 0));
+    behind.sort_unstable_by_key(|(bytes, _)| *bytes);
+    let mut all = 0;
+    for (bytes, ear) in behind {
+        all += bytes;
+        if all > bytes_max {
+            ear.let_go();
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn of_those_who_take_no_invalidations_the_furthest_behind_have_to_go() {
+        let one = || Heard::Invalid { keys: None, is_redirected: false };
+        let ears = [3, 1, 4, 2].map(|count| {
+            let ear = Ear::new(count);
+            (0..count).for_each(|_| ear.hear(one()));
+            ear
+        });
+        ears[2].next();
+        ears[2].next();
+        thin_out(ears.iter().map(|ear| &**ear), 5 * one().bytes());
+        assert_eq!(ears.map(|ear| ear.waiting()), [None, Some(1), Some(2), Some(2)]);
     }
 }

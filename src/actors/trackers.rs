@@ -9,6 +9,7 @@ use crate::ids::{GroupId, Index};
 use crate::kv::acl::Rights;
 use bytes::Bytes;
 use std::borrow::Cow;
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
@@ -83,8 +84,8 @@ pub(crate) struct Trackers {
 #[derive(Debug, Default)]
 struct Table {
     clients: BTreeMap<u64, Tracker>,
-    /// Those in broadcast mode.
-    broadcasts: BTreeSet<u64>,
+    /// Those in broadcast mode, by prefix.
+    broadcasts: BTreeMap<Bytes, BTreeSet<u64>>,
     readers: BTreeMap<Bytes, BTreeSet<u64>>,
     /// Readers of all keys together.
     items: usize,
@@ -126,6 +127,17 @@ impl Table {
         }
     }
 
+    fn remove(&mut self, id: u64) {
+        for prefix in self.clients.remove(&id).into_iter().flat_map(|client| client.prefixes) {
+            if let Entry::Occupied(mut ids) = self.broadcasts.entry(prefix) {
+                ids.get_mut().remove(&id);
+                if ids.get().is_empty() {
+                    ids.remove();
+                }
+            }
+        }
+    }
+
     fn next_to_go(&self) -> Option<Bytes> {
         let mut behind = self.readers.range::<Bytes, _>((Excluded(&self.evicted), Unbounded));
         behind.next().or(self.readers.first_key_value()).map(|(key, _)| key.clone())
@@ -154,8 +166,9 @@ impl Trackers {
     /// The connection of this number tracks so from now on.
     pub(crate) fn begin(&self, id: u64, tracker: Tracker) {
         let mut table = self.table();
-        if !tracker.prefixes.is_empty() {
-            table.broadcasts.insert(id);
+        table.remove(id);
+        for prefix in &tracker.prefixes {
+            table.broadcasts.entry(prefix.clone()).or_default().insert(id);
         }
         table.clients.insert(id, tracker);
         self.is_any.store(true, SeqCst);
@@ -164,8 +177,7 @@ impl Trackers {
     /// It tracks no more. Its keys go when they change, or with the last client.
     pub(crate) fn end(&self, id: u64) {
         let mut table = self.table();
-        table.clients.remove(&id);
-        table.broadcasts.remove(&id);
+        table.remove(id);
         if table.clients.is_empty() {
             *table = Table::default();
             self.is_any.store(false, SeqCst);
@@ -214,7 +226,7 @@ impl Trackers {
         let Table { clients, readers, .. } = &mut *self.table();
         let Some(client) = clients.get_mut(&id) else { return spared };
         for key in keys.collect::<BTreeSet<_>>() {
-            let would_hear = !client.prefixes.is_empty()
+            let would_hear = client.prefixes.iter().any(|prefix| key.starts_with(prefix))
                 || readers.get(key).is_some_and(|ids| ids.contains(&id));
             if would_hear && client.own.len() < OWN_WRITES_MAX {
                 *client.own.entry(Bytes::copy_from_slice(key)).or_default() += 1;
@@ -258,7 +270,12 @@ impl Trackers {
         // Copies, or they would keep the whole entry.
         let mut keys = Vec::from_iter(keys.iter().map(|key| Bytes::copy_from_slice(key)));
         keys.sort_unstable();
-        for id in &table.broadcasts {
+        let is_met = |prefix: &Bytes| {
+            keys.get(keys.partition_point(|key| key < prefix))
+                .is_some_and(|key| key.starts_with(prefix))
+        };
+        let met = table.broadcasts.iter().filter(|(prefix, _)| is_met(prefix));
+        for id in BTreeSet::from_iter(met.flat_map(|(_, ids)| ids)) {
             if let Some(client) = table.clients.get_mut(id) {
                 client.broadcast(&keys);
             }
@@ -285,8 +302,7 @@ impl Trackers {
     /// Clients, keys, readers of keys, and prefixes.
     pub(crate) fn counts(&self) -> [usize; 4] {
         let table = self.table();
-        let prefixes: BTreeSet<_> = table.clients.values().flat_map(|it| &it.prefixes).collect();
-        [table.clients.len(), table.readers.len(), table.items, prefixes.len()]
+        [table.clients.len(), table.readers.len(), table.items, table.broadcasts.len()]
     }
 }
 
@@ -342,6 +358,23 @@ mod tests {
             trackers.trim(100, usize::MAX);
         }
         assert_eq!(told(), 1);
+    }
+
+    #[test]
+    fn a_broadcast_is_heard_by_the_prefixes_that_a_client_has_now() {
+        let (trackers, ear) = (Trackers::default(), Ear::new(1));
+        let begin = |prefixes: &[&'static str]| {
+            let prefixes = prefixes.iter().map(|prefix| Bytes::from(*prefix)).collect();
+            let (limits, own) = (None, BTreeMap::new());
+            trackers.begin(1, Tracker { ear: ear.clone(), redirect: None, prefixes, limits, own });
+        };
+        begin(&["a", "l"]);
+        assert!(trackers.writes(1, KEYS.iter()).is_empty(), "it would not hear of that");
+        trackers.changed(GroupId(1), Index(1), &KEYS);
+        assert_eq!(ear.waiting(), Some(0));
+        begin(&["k"]);
+        trackers.changed(GroupId(1), Index(2), &KEYS);
+        assert_eq!((ear.waiting(), trackers.counts()), (Some(1), [1, 0, 0, 1]));
     }
 
     #[test]

@@ -5,6 +5,7 @@ use crate::gate;
 use crate::reply::Reply;
 use crate::resp::Client;
 use crate::talk::{next, says, until};
+use crate::tracer::Tracer;
 
 /// A client that keeps a copy of `k`.
 struct Cache {
@@ -63,6 +64,22 @@ fn no_copy_stays_out_of_date_while_a_leader_dies() {
         caches.iter_mut().for_each(|cache| cache.comes_to(&round.to_string()));
     }
     assert!(caches.iter().all(|cache| cache.named > 0));
+}
+
+#[test]
+fn no_copy_stays_out_of_date_at_a_node_whose_disk_is_stuck() {
+    let cluster = Cluster::start_plain(gate::half());
+    let status = cluster.wait_until_settled();
+    let leader = status.group(1).leader.expect("it is led");
+    let (mut writer, follower) = (cluster.client(leader), leader % 3 + 1);
+    says(&mut writer, "SET k first", "+OK");
+    let mut cache = Cache::new(cluster.client(follower), "");
+    let stuck = ["-e", "trace=fdatasync", "-e", "inject=fdatasync:delay_enter=60000000"];
+    let Some(_stuck) = Tracer::attach(cluster.process(follower), &stuck) else { return };
+    for value in ["second", "third"] {
+        until("it is written", || writer.line(&format!("SET k {value}")).is_ok().then_some(()));
+        cache.comes_to(value);
+    }
 }
 
 #[test]

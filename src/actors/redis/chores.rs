@@ -4,10 +4,10 @@ use super::context::PortContext;
 use super::login::Login;
 use super::registry::Registry;
 use super::{audit, sentinel};
-use crate::actors::beat;
 use crate::actors::policy::Policy;
 use crate::actors::shared::Shared;
 use crate::actors::tallies;
+use crate::actors::{beat, ear};
 use crate::kv::parse::KillFilter;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -75,6 +75,10 @@ async fn follow(registry: &Registry, shared: &Arc<Shared>) {
         steps.tick().await;
         if shared.trackers.is_any() {
             registry.following.renew(shared).await;
+        }
+        if shared.trackers.is_any() || shared.monitors.is_any() {
+            let entries = registry.entries();
+            ear::thin_out(entries.iter().map(|entry| &*entry.ear), shared.budgets.seldom);
         }
     }
 }
