@@ -79,7 +79,7 @@ pub(crate) async fn wait(
             let leader = leader.map(|status| status.node.0);
             if let Some((_, client)) = clients.iter().find(|(id, _)| Some(*id) == leader) {
                 let level = if is_new && strict { LEVEL_NEWEST } else { 0 };
-                groups = table_groups(client, level).await;
+                groups = table_groups(client, level, &answers).await;
             }
         }
 
@@ -124,10 +124,14 @@ async fn init(client: &Client, data_groups: u32, replication: Option<u32>) -> Re
     }
 }
 
-/// The groups that there are, and the nodes of each, as the config table says; once it has this feature level.
-async fn table_groups(client: &Client, level: u32) -> Option<Groups> {
+/// The groups that there are, and the nodes of each, as the config table says; once it has this feature level, and
+/// the nodes know that: each serves its clients by the table that it has.
+async fn table_groups(client: &Client, level: u32, answers: &Answers) -> Option<Groups> {
+    let is_known = |version| level == 0 || answers.values().flatten().all(|it| it.table >= version);
     match ask(client, &AdminRequest::Table(None), STATUS).await {
-        Ok(AdminResponse::Table(TableAnswer::Found(table))) if table.feature_level >= level => {
+        Ok(AdminResponse::Table(TableAnswer::Found(table)))
+            if table.feature_level >= level && is_known(table.version) =>
+        {
             let groups = table.groups.into_iter();
             Some(groups.map(|(group, info)| (group, info.replicas)).collect())
         }
