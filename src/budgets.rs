@@ -53,8 +53,8 @@ pub struct Budgets {
     /// Large answers to clients, from when they are asked for until they are taken.
     pub answers: usize,
     /// Each of these: pipelines whose clients take no replies yet, messages that listeners have not taken,
-    /// invalidations likewise, large
-    /// transactions before their EXEC. Seldom used, so no room is kept free for them.
+    /// invalidations likewise, large transactions before their EXEC. Seldom used, so no room is kept
+    /// free for them.
     pub seldom: usize,
     /// What one peer may have sent and not seen read, and likewise what was sent to it.
     pub window: usize,
