@@ -95,11 +95,7 @@ impl Peers {
 
     /// See [`PeerHandle::is_late`].
     pub fn is_late(&self, peer: NodeId) -> bool {
-        self.handles
-            .read()
-            .expect("no panic while held")
-            .get(&peer)
-            .is_some_and(PeerHandle::is_late)
+        self.handle(peer).is_ok_and(|handle| handle.is_late())
     }
 
     /// Whether the peer is connected and speaks this protocol: else it cannot read what came with it.

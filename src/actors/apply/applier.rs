@@ -291,7 +291,7 @@ impl<S: ApplySink> Applier<S> {
                 ApplyItem::LeadBegan(term) => {
                     self.groups.entry(group).and_modify(|hosted| hosted.led = Some(term));
                 }
-                ApplyItem::Came(to, unit) => {
+                ApplyItem::Arrived(to, unit) => {
                     self.groups.entry(group).and_modify(|it| it.waiting.arrived((to, unit)));
                 }
                 ApplyItem::LeadEnded => self.send_away(group, Refusal::NotLeader(None)),
@@ -325,7 +325,7 @@ impl<S: ApplySink> Applier<S> {
             ApplyItem::Reads { reads, .. } => {
                 self.answers.extend(reads.iter().map(not_read));
             }
-            ApplyItem::Came(..)
+            ApplyItem::Arrived(..)
             | ApplyItem::Ahead(_)
             | ApplyItem::LeadBegan(_)
             | ApplyItem::LeadEnded => {}

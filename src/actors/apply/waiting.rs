@@ -133,7 +133,7 @@ impl Waiting {
         self.stirred.extend(keys.into_iter().filter(|key| self.queues.contains_key(key)));
     }
 
-    /// This unit has reached the leader. Its client is not absent, however long the commit takes.
+    /// This unit has reached the leader. Its client is not absent, so it gets time for the commit.
     pub(in crate::actors::apply) fn arrived(&mut self, name: Name) {
         self.told.arrived(name);
     }

@@ -65,6 +65,7 @@ pub struct GroupActor {
     pub(super) heard_era: Option<Era>,
     /// Its leader lacked what is committed here.
     contradictions: Seldom,
+    /// A snapshot came while the disk was nearly full.
     pub(super) snapshots_without_room: Seldom,
     /// When peers of an earlier era were last told so.
     pub(super) told_era: BTreeMap<NodeId, MonoMillis>,
@@ -320,7 +321,7 @@ impl GroupActor {
                     let outcome = Outcome::NotDone(Refusal::NoReplica);
                     (read.to, Answer { unit: read.unit, outcome })
                 })),
-                ApplyItem::Came(..)
+                ApplyItem::Arrived(..)
                 | ApplyItem::Ahead(_)
                 | ApplyItem::LeadBegan(_)
                 | ApplyItem::LeadEnded => {}

@@ -267,7 +267,7 @@ pub enum ApplyItem {
     /// tell points in time by these.
     Ahead(i64),
     /// The unit of a client that was told of something to take is here, and waits for its commit.
-    Came(ReplyTo, UnitId),
+    Arrived(ReplyTo, UnitId),
     /// Another replica leads, and clients wait there.
     LeadEnded,
     /// This replica leads in this term: the key events of its entries are sent from here.

@@ -44,7 +44,7 @@ pub enum GroupMessage {
     View(SnapshotNeeded, Generation, Result<View, String>, OwnedSemaphorePermit),
     /// The state machine failed; it is opened again with the replica.
     StateFailed(Generation, Failure),
-    /// The log cannot give back the entries that this replica needs.
+    /// The log cannot give back the entries that the replica on this node needs: ours, or a peer's.
     Unreadable(Generation, NodeId, ReadError),
     /// How is it going?
     Status(oneshot::Sender<Option<GroupStatus>>),

@@ -86,7 +86,7 @@ impl Trio {
                 ApplyItem::Reads { reads, .. } => {
                     self.outcomes.extend(reads.iter().map(|read| (read.unit.0, None)));
                 }
-                ApplyItem::Came(..)
+                ApplyItem::Arrived(..)
                 | ApplyItem::Ahead(_)
                 | ApplyItem::LeadBegan(_)
                 | ApplyItem::LeadEnded => {}

@@ -37,7 +37,7 @@ const RETRY_MILLIS: (u64, u64) = (5, 160);
 /// again and before it is given up. To send it again too early makes everything slower still.
 const BYTES_PER_MILLI: usize = 1_000;
 const _: () = assert!(crate::kv::parse::COMMAND_BYTES_MAX + 4096 < limits::UNIT_BYTES_MAX);
-/// The same for a page of a move, whose answer may be large. Copies would fill the link, and its migrator asks again
+/// So much longer a page of a move is waited for, which may be large. Copies would fill the link, and its migrator asks again
 /// by itself.
 const PAGE_MILLIS: u64 = 30_000;
 /// The pause before a unit is sent again whose bucket is between two groups, milliseconds.

@@ -1,7 +1,7 @@
 //! How much one entry may write and one answer may carry: small commands can ask for a great deal (a COPY
 //! of a large value, an APPEND of one byte to it), a thousand to an entry.
 //!
-//! Since entries mark their units the limits are those of one unit: see [`shares`](super::shares).
+//! Where an entry marks its units, each has these limits to itself: see [`shares`](super::shares).
 //!
 //! These numbers are part of the replicated state machine: a replica that counted otherwise would
 //! refuse other commands. To change one, a new version of the entries' payload is needed.
@@ -40,7 +40,7 @@ pub(super) struct Budget {
     /// So many of those bytes do not count against the present commands.
     pub(super) rows_before: usize,
     replies: usize,
-    /// Those to the entry's earlier units.
+    /// Bytes of the replies to the entry's earlier units.
     replies_before: usize,
     /// The present unit has to wait for another entry.
     pub(super) is_crowded: bool,

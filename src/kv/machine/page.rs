@@ -17,7 +17,7 @@ use bytes::Bytes;
 const PAGE_ITEMS_MAX: usize = 4_096;
 /// Bytes of parts that one page passes over.
 const PASSED_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Marks that are read for it before it is known that more fit.
+/// Marks that are read for a page before it is known that more fit.
 const MARKS_AT_FIRST: usize = 64;
 
 /// A page that fills up.

@@ -3,7 +3,8 @@
 //!
 //! A script that had to be ended has taken seconds, and an entry has room for a thousand: so behind
 //! a few of them its other scripts are not begun. And whatever its commands are, none is begun once
-//! they have taken too much [effort](crate::effort) together.
+//! they have taken too much [effort](crate::effort) together. Whose effort counts together is
+//! decided in [`shares`](super::shares).
 //!
 //! Part of the replicated state machine. Must always hold: the counts begin anew with each entry,
 //! whatever was read before.

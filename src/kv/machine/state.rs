@@ -126,6 +126,7 @@ pub struct Machine {
     pub(super) due: Due,
     /// What the present entry has cost.
     pub(super) budget: Budget,
+    /// The rows that it has written, once they are many.
     pub(super) written: Written,
     /// How far replicated time is ahead of the nodes' clocks, milliseconds. No part of the state:
     /// only answers that tell a point in time depend on it.

@@ -5,6 +5,9 @@
 //! may then put small frames into datagrams, which quinn sends before the data of any stream
 //! (`Connection::populate_packet`). They may be lost, and overtake others. Nodes of earlier releases
 //! take no datagrams, and get none.
+//!
+//! Must always hold: what goes this way also goes on the lane, and does no harm early or twice.
+//! `actors/outbox.rs` and the warden choose it.
 
 use super::inbound::Inbound;
 use crate::ids::NodeId;

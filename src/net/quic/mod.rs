@@ -11,6 +11,8 @@
 //!  Client::request  ═════ a stream per request ═══════► Inbound::request, answered by Responder
 //! ```
 //!
+//! Signs of life pass a long frame of the raft lane as datagrams: see `bypass`.
+//!
 //! Every connection begins with TLS 1.3 (certificates on both sides) and a hello in each direction. Payloads
 //! are opaque. What must always hold: nothing is delivered from a connection whose hellos were not both
 //! found good; a frame that cannot be sent now is refused now; every queue is bounded; a fault of one

@@ -6,7 +6,8 @@
 //!
 //! A segment goes when little of it is still needed, or when the log takes up much more than what it
 //! holds; so copying costs at most as much again as is written anyway. It is done in small pieces, since
-//! writes wait meanwhile; the segment goes with the last of them. A log that rests is packed closely.
+//! writes wait meanwhile; the segment goes with the last of them. Only a log that is far too large copies
+//! as much at a time as was just written. A log that rests is packed closely.
 
 use super::error::LogError;
 use super::format::{BLOCK, NO_GROUP};

@@ -168,7 +168,7 @@ impl GroupActor {
         });
     }
 
-    /// Entries for this replica cannot be read back. To try again would not help.
+    /// The entries that a peer needs, or this replica itself, cannot be read back. To try again would not help.
     pub(super) fn cannot_read(
         &mut self,
         peer: NodeId,
@@ -190,7 +190,7 @@ impl GroupActor {
 fn is_awaited(item: &ApplyItem) -> bool {
     match item {
         ApplyItem::Reads { .. } | ApplyItem::LeadEnded => true,
-        ApplyItem::Ahead(_) | ApplyItem::LeadBegan(_) | ApplyItem::Came(..) => false,
+        ApplyItem::Ahead(_) | ApplyItem::LeadBegan(_) | ApplyItem::Arrived(..) => false,
         ApplyItem::Entries(entries) => {
             let bytes = entries.iter().map(|(entry, _)| entry.data.len()).sum::<usize>();
             bytes > UNHURRIED_BYTES_MAX || entries.iter().any(|(_, routes)| !routes.is_empty())

@@ -74,7 +74,7 @@ impl Driver {
                 refuse(from, &unit, Refusal::DiskLow, out);
             } else {
                 if self.line.expects(from, unit.id) {
-                    out.apply.push(ApplyItem::Came(from, unit.id));
+                    out.apply.push(ApplyItem::Arrived(from, unit.id));
                 }
                 self.line.come(from, unit, &mut self.queued);
             }

@@ -205,6 +205,7 @@ fn a_queue_that_is_written_faster_than_it_is_copied_gets_to_its_changes() {
         pair.b.step(&next);
     }
     let all = pair.a.read(&words("LRANGE queue 0 -1"));
+    assert!(matches!(&all, Reply::Array(elements) if elements.len() == numbers.start));
     pair.finish(id);
     assert!(pair.b.read(&words("LRANGE queue 0 -1")) == all);
 }
@@ -219,6 +220,7 @@ fn parts_are_copied_that_the_entry_has_changed_which_began_the_move() {
     entry.push(&push, None);
     pair.a.apply(&entry.finish());
     let all = pair.a.read(&words("LRANGE queue 0 -1"));
+    assert!(matches!(&all, Reply::Array(elements) if elements.len() == 20));
     let (number, outgoing) = pair.a.machine.moves().outgoing().next().unwrap();
     let (id, epoch, begun) = (MoveId { source: A, number }, outgoing.epoch, outgoing.begun);
     pair.b.step(&MoveRecord::Pull { id, to: B, ranges, epoch, begun });

@@ -388,7 +388,7 @@ fn what_takes_longer_than_writers_should_wait_is_waited_for_all_the_same() {
 }
 
 #[test]
-fn of_pages_that_take_long_only_the_first_is_asked_for_twice() {
+fn pages_that_take_long_are_seldom_asked_for_twice() {
     let pages = [1, 3_000].map(|latency| {
         let mut bench = Bench::new(&[(1, Source::new(5, 1 << 20))]);
         let goal = bench.goal(1);
