@@ -222,6 +222,13 @@ impl Client {
         }
     }
 
+    /// Ends when it has heard that its connection is closed.
+    #[cfg(test)]
+    pub(super) async fn closed(&self) {
+        let standing = self.standing.lock().await.clone();
+        standing.expect("it was connected").connection.closed().await;
+    }
+
     /// Sends a whole request. Whatever error this gives, or if it is dropped: the node did not get all
     /// of it.
     async fn send(&self, frame: Bytes) -> Result<(FrameStream, Connection), RequestError> {

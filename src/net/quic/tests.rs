@@ -516,6 +516,8 @@ async fn idle_clients_make_room() {
     let stats = endpoint.stats();
     until("the first one has gone", || stats.clients_disconnected.get() == 1).await;
     assert_eq!(stats.refused(CloseCode::Busy).get(), 1);
+    // What it asks before that is lost with the connection.
+    tokio::time::timeout(SOON, clients[0].closed()).await.expect("it is told");
     for client in [&clients[0], &clients[CLIENT_CONNECTIONS_MAX]] {
         assert_eq!(client.request("who", SOON).await.unwrap(), "client: who");
     }
