@@ -9,7 +9,7 @@
 //! | `resp` | the Redis protocol over TCP | Redis clients |
 //! | `http` | metrics and health | Prometheus, probes |
 //!
-//! `places` sees to it that silent connections keep nobody out.
+//! `places` sees to it that silent connections keep nobody out, `turnstile` that busy ones keep no actor waiting.
 //!
 //! Only here the words `quinn` and `rustls` appear. What arrives is handed on through a trait or closure;
 //! every queue has a bound, and a fault of one connection ends that connection alone.
@@ -23,4 +23,5 @@ pub(crate) mod seldom;
 #[cfg(test)]
 mod test_port;
 pub mod tls;
+pub(crate) mod turnstile;
 pub mod wire;

@@ -8,6 +8,7 @@ use super::stats::Stats;
 use super::stream::{FrameStream, ReadFault, write_frames};
 use crate::ids::{ClusterId, NodeId};
 use crate::limits::FRAME_BYTES_MAX;
+use crate::net::turnstile;
 use crate::net::wire::{CloseCode, CloseReason, Kind, Lane, header};
 use bytes::Bytes;
 use quinn::{Connection, RecvStream, WriteError};
@@ -161,7 +162,7 @@ async fn receive(
                 busy += began.elapsed();
                 if busy >= SLICE {
                     busy = Duration::ZERO;
-                    tokio::task::yield_now().await;
+                    turnstile::pass().await;
                 }
             }
         }

@@ -11,12 +11,16 @@ use crate::kv::parse::Resolved;
 use crate::kv::spec::Name;
 use crate::kv::{News, Reply, ReplyError, Topic};
 use crate::net::resp::RespVersion;
+use crate::net::turnstile;
 use crate::shard::bucket_of;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
+
+/// Messages that a listener takes before the others of its thread have their turn.
+const BROUGHT_MAX: usize = 128;
 
 /// See the module's first lines.
 pub(super) struct Listening {
@@ -235,14 +239,16 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> io::Result<()> {
         let ear = &self.caller.entry.ear;
-        for heard in std::iter::from_fn(|| ear.next()).take(messages) {
+        for taken in 0..messages {
+            if taken % BROUGHT_MAX == 0 {
+                turnstile::pass().await;
+            }
+            let Some(heard) = ear.next() else { break };
             if let Heard::Command(line) = heard {
                 output.reply(Reply::Status(line.to_string()), self.caller.version).await?;
             } else if let Some(items) = self.message(heard) {
                 output.push(&items, self.caller.version).await?;
             }
-            // The node's actors wait on this thread behind all who listen.
-            tokio::task::coop::consume_budget().await;
         }
         ear.taken();
         Ok(())
