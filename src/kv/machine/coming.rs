@@ -6,6 +6,7 @@ use super::layout::{Held, begin_value};
 use super::ledger::MOVES_MAX;
 use super::moves::Step;
 use super::state::Machine;
+use super::watches::PASSING_LEVEL;
 use crate::ids::{Epoch, GroupId, Index};
 use crate::kv::hash::key_hash;
 use crate::kv::keys::Head;
@@ -16,6 +17,7 @@ use crate::kv::migration::{
 use crate::limits::KEY_BYTES_MAX;
 use crate::rows::Rows;
 use crate::shard::bucket_of;
+use crate::time::UnixMillis;
 use bytes::Bytes;
 
 /// No group takes an epoch of another that is not below this: its own must be able to grow.
@@ -281,6 +283,11 @@ impl Machine {
         incoming.phase = IncomingPhase::Accepted;
         let ranges = incoming.ranges.clone();
         self.meta.time = self.meta.time.max(handoff.time);
+        if self.budget.level() >= PASSING_LEVEL {
+            // Every moment of a watch here is later than any at the source, also within this entry.
+            self.meta.time = self.meta.time.max(UnixMillis(handoff.time.0.saturating_add(1)));
+            self.watches.begin(self.meta.time, self.budget.level());
+        }
         for bucket in ranges.buckets() {
             self.buckets.change(bucket, |state| state.ownership = Ownership::Served);
         }

@@ -143,7 +143,8 @@ impl<R: Rows> Keys for Draft<'_, R> {
             };
             self.desk.put(row.clone(), slot, entry);
         }
-        let (_, entry) = self.desk.keys.get_mut(&row).expect("it is there by now");
+        let (slot, entry) = self.desk.keys.get_mut(&row).expect("it is there by now");
+        slot.was_found |= entry.value().is_some();
         let notes = &self.machine.notes;
         if self.lookups > 0 {
             self.lookups -= 1;

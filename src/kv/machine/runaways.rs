@@ -18,6 +18,8 @@ use std::cell::Cell;
 const RUNAWAYS_MAX: u32 = 2;
 /// From this feature level on they are counted.
 const RUNAWAYS_LEVEL: u32 = 12;
+/// From this one on the units of other clients behind them go into another entry.
+const LATE_LEVEL: u32 = 21;
 /// About half a minute: three times as long as a client waits. A command that is begun may take as much by itself,
 /// so that it never fails halfway because of others.
 const EFFORT_MAX: u64 = 3_000_000_000;
@@ -50,8 +52,9 @@ impl Runaways {
     }
 
     /// Whether the entry has taken too long for another unit.
-    pub(super) fn is_late(&self) -> bool {
+    pub(super) fn is_late(&self, level: u32) -> bool {
         self.spent.get() >= EFFORT_MAX / 4
+            || self.ended.get() >= RUNAWAYS_MAX && level >= LATE_LEVEL
     }
 
     pub(super) fn count(&self) {

@@ -24,7 +24,7 @@ pub(super) struct Written(BTreeMap<Vec<u8>, usize>);
 impl Machine {
     pub(super) fn begin_unit(&mut self) {
         self.allow_anew();
-        self.budget.begin_unit(self.runaways.is_late());
+        self.budget.begin_unit(self.runaways.is_late(self.budget.level()));
     }
 
     /// Carries out a command that is no part of another.

@@ -7,6 +7,7 @@ use super::layout::{Held, begin_value, data_key, earlier};
 use super::marks::What;
 use super::notes::Presence;
 use super::state::Machine;
+use super::watches::PASSING_LEVEL;
 use crate::effort::Cost;
 use crate::ids::{Bucket, Epoch};
 use crate::kv::command::Deadline;
@@ -27,6 +28,8 @@ pub(super) struct Slot {
     row: Vec<u8>,
     stored: Option<Stored>,
     pub(super) presence: Presence,
+    /// A command has found it on the desk.
+    pub(super) was_found: bool,
     /// What the command sees; `None` also if the key has expired and its row is still there.
     pub(super) live: Option<Held>,
 }
@@ -145,7 +148,15 @@ impl Machine {
             (None, Some(_)) => Presence::Expired,
             (None, None) => Presence::Absent,
         };
-        Ok(Slot { bucket, key_bytes: key_bytes as u64, row, stored, presence, live })
+        Ok(Slot {
+            bucket,
+            key_bytes: key_bytes as u64,
+            row,
+            stored,
+            presence,
+            was_found: false,
+            live,
+        })
     }
 
     /// Where a key's row is, in this life of its bucket.
@@ -278,6 +289,8 @@ impl Machine {
         if slot.stored.is_some() {
             self.account(rows, &slot, None);
             rows.delete(slot.row);
+        } else if slot.was_found && self.budget.level() >= PASSING_LEVEL {
+            self.watches.changed(&slot.row);
         }
     }
 

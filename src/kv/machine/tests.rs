@@ -19,6 +19,7 @@ mod order;
 mod quirks;
 mod replay;
 mod runaways;
+mod saving;
 mod scan;
 mod scouting;
 mod scripts;
@@ -28,6 +29,7 @@ mod strings;
 mod sweeping;
 mod texts;
 mod types;
+mod watches;
 
 use crate::chance::Chance;
 use crate::ids::{Bucket, GroupId};

@@ -26,6 +26,9 @@ const MOMENT_BITS: u32 = 16;
 const LIVING_LEVEL: u32 = 12;
 /// From this one on a flush pays for the watches that it looks at, and a key has changed as soon as its time is over.
 const DUE_LEVEL: u32 = 13;
+/// From this one on a collection that is never stored has changed all the same, and moments go on where a bucket
+/// arrives.
+pub(super) const PASSING_LEVEL: u32 = 21;
 
 /// See the module's first lines. Moments are counted: each watch and each change is a later one.
 #[derive(Debug, Default)]

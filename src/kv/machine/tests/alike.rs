@@ -36,7 +36,7 @@ fn no_script_of_an_entry_learns_how_far_time_is_ahead() {
 }
 
 /// Watches a key: the transaction that is done only if that has not changed.
-fn watch(replica: &mut Replica, key: &str) -> Command {
+pub(super) fn watch(replica: &mut Replica, key: &str) -> Command {
     let since = replica.run_at(13, &Command::Watch { keys: vec![b(key)] });
     let Reply::Integer(since) = since else { panic!("{since:?}") };
     let watched = vec![(b(key), since.cast_unsigned())];

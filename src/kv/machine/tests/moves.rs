@@ -40,7 +40,7 @@ impl Pair {
     }
 }
 
-fn begin(from: &mut Replica, to: &mut Replica, ranges: &Ranges) -> MoveId {
+pub(super) fn begin(from: &mut Replica, to: &mut Replica, ranges: &Ranges) -> MoveId {
     let record =
         MoveRecord::BeginMove { ranges: ranges.clone(), to: to.group, table: TableStamp::of(1) };
     let MoveReply::Begun(id, outgoing) = from.step(&record) else { panic!("not begun") };
@@ -64,7 +64,7 @@ fn chunk(to: &Replica, id: MoveId, page: Page) -> MoveRecord {
     MoveRecord::Chunk { id, expects, becomes: page.becomes, frozen, items: page.items }
 }
 
-fn copy_all(from: &Replica, to: &mut Replica, id: MoveId) -> usize {
+pub(super) fn copy_all(from: &Replica, to: &mut Replica, id: MoveId) -> usize {
     let mut pages = 0;
     loop {
         let page = page(from, to, id, 1_000);
@@ -77,7 +77,7 @@ fn copy_all(from: &Replica, to: &mut Replica, id: MoveId) -> usize {
     }
 }
 
-fn hand_off(from: &mut Replica, to: &Replica, id: MoveId) -> Handoff {
+pub(super) fn hand_off(from: &mut Replica, to: &Replica, id: MoveId) -> Handoff {
     let record = MoveRecord::Handoff { id, destination: progress(to, id) };
     let MoveReply::HandedOff(handoff, _) = from.step(&record) else { panic!("not handed off") };
     handoff
@@ -93,7 +93,7 @@ fn finish(from: &mut Replica, to: &mut Replica, id: MoveId) {
     assert!(from.machine.moves().is_over(id.number) && to.machine.moves().coming(id).is_none());
 }
 
-fn bucket_ranges(key: &str) -> Ranges {
+pub(super) fn bucket_ranges(key: &str) -> Ranges {
     Ranges::of([bucket_of(key.as_bytes())]).unwrap()
 }
 

@@ -6,7 +6,7 @@ use crate::limits::BUCKETS;
 use crate::time::UnixMillis;
 
 /// Its steps are soon gone.
-const ENDLESS: &str = "local s = ('x'):rep(1e6) while true do redis.log(0, s .. s) end";
+pub(super) const ENDLESS: &str = "local s = ('x'):rep(1e6) while true do redis.log(0, s .. s) end";
 
 pub(super) fn together(commands: Vec<Command>) -> Command {
     Command::Together { watched: Vec::new(), commands }

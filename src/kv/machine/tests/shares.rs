@@ -1,7 +1,7 @@
 //! What one client sends does not fail for what others send with it.
 
 use super::budget::replica;
-use super::runaways::{outcomes, together, with_large_set};
+use super::runaways::{ENDLESS, outcomes, together, with_large_set};
 use super::{Replica, bulk, del, get, parsed, set, words};
 use crate::kv::machine::budget::ROW_BYTES_MAX;
 use crate::kv::{Command, EntryBuilder, Reply, ReplyError, SessionRef};
@@ -109,4 +109,13 @@ fn the_making_of_replies_counts_as_time() {
     let replies = entry(&mut replica(), 20, &[&script[..]; 50]);
     assert!(replies[0].is_too_large());
     assert_eq!(replies[49], ReplyError::crowded_out().into());
+}
+
+#[test]
+fn behind_the_endless_scripts_of_others_a_unit_is_refused_whole() {
+    let endless = [parsed(&["EVAL", ENDLESS, "0"])];
+    let own = [set("k", "v"), parsed(&["EVAL", "return 1", "0"])];
+    let replies = |level| entry(&mut Replica::new(), level, &[&endless, &endless, &own]);
+    assert_eq!(outcomes(&replies(20)), "ERR ERR done TRYAGAIN");
+    assert_eq!(replies(21)[2..], vec![Reply::from(ReplyError::crowded_out()); 2]);
 }

@@ -1,0 +1,46 @@
+//! Changes that a watch could overlook.
+
+use super::alike::watch;
+use super::moves::{begin, bucket_ranges, copy_all, hand_off};
+use super::runaways::together;
+use super::{Replica, b, set, words};
+use crate::ids::GroupId;
+use crate::kv::migration::MoveRecord;
+use crate::kv::{Command, EntryBuilder, Reply};
+use crate::time::UnixMillis;
+
+#[test]
+fn a_collection_that_comes_and_goes_within_an_entry_has_changed() {
+    let is_noticed = |level, lines: &[&str]| {
+        let mut replica = Replica::new();
+        let exec = watch(&mut replica, "k");
+        replica.run_at(level, &together(lines.iter().map(|line| words(line)).collect()));
+        replica.run_at(level, &exec) == Reply::NilArray
+    };
+    for lines in [["RPUSH k a", "LPOP k"], ["SADD k a", "SREM k a"], ["ZADD k 1 a", "ZPOPMIN k"]] {
+        assert!(is_noticed(21, &lines) && !is_noticed(20, &lines), "{lines:?}");
+    }
+    assert!(!is_noticed(21, &["ZADD k XX 1 a", "LPUSHX k a", "HDEL k a", "LLEN k", "LPOP k"]));
+}
+
+#[test]
+fn a_watch_is_not_revived_by_another_where_its_bucket_arrives() {
+    let is_noticed = |level, behind| {
+        let (mut from, mut to) = (Replica::new(), Replica::of_group(GroupId(9), []));
+        to.time -= behind;
+        let Command::Together { watched, .. } = watch(&mut from, "k") else { unreachable!() };
+        from.run_at(level, &set("k", "changed"));
+        let id = begin(&mut from, &mut to, &bucket_ranges("k"));
+        copy_all(&from, &mut to, id);
+        let handoff = hand_off(&mut from, &to, id);
+        copy_all(&from, &mut to, id);
+        let mut entry = EntryBuilder::new(UnixMillis(to.time)).of_level(level);
+        entry.push_move(&MoveRecord::Accept { id, handoff });
+        entry.push(&Command::Watch { keys: vec![b("k")] }, None);
+        entry.push(&Command::Together { watched, commands: vec![set("k", "stale")] }, None);
+        to.apply(&entry.finish()).pop() == Some(Reply::NilArray)
+    };
+    for behind in [0, 500] {
+        assert!(is_noticed(21, behind) && !is_noticed(20, behind), "{behind}");
+    }
+}
