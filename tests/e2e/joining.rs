@@ -57,6 +57,10 @@ fn a_fourth_node_joins_takes_over_a_place_and_goes_for_good() {
     eventually("the removed node is not ready", || cluster.http_get(3, "/readyz").0 == 503);
     assert!(listener.read().is_err(), "it lets its clients go");
     says(&mut cluster.client(3), "GET k", "CLUSTERDOWN this node was removed");
+    // What follows MULTI stays together, whatever becomes of the node meanwhile.
+    let mut client = cluster.client(3);
+    says(&mut client, "MULTI", "OK");
+    says(&mut client, "SET k v", "CLUSTERDOWN");
     let table = ran(&cluster, &["query"]);
     let nodes: Vec<u64> = table["nodes"]
         .as_array()

@@ -332,10 +332,11 @@ impl Connection {
             batch.turn.ready(ReplyError::err("a command without a key").into());
             return Ok(());
         };
-        let may_observe = self.readonly && !command.is_write();
-        let is_observed = may_observe && self.caller.router.observes(bucket);
+        // Only the leader rings for those who wait.
         let waits = matches!(&command, Command::Words(words) if words.patience().is_some());
-        let is_forwarded = may_observe && !is_observed && !waits && self.forwards_reads(bucket);
+        let may_observe = self.readonly && !command.is_write() && !waits;
+        let is_observed = may_observe && self.caller.router.observes(bucket);
+        let is_forwarded = may_observe && !is_observed && self.forwards_reads(bucket);
         let command = command.briefly(self.caller.router.level());
         let long = match &command {
             Command::Within { words, .. } => Some(words.clone()),

@@ -50,8 +50,8 @@ impl Connection {
         self.enrol();
     }
 
-    /// A node that does not know the users answers only what health checks and clients in search of a node ask, and,
-    /// by the users that it has stored, who looks after it.
+    /// A node that does not know the users answers only what health checks and clients in search of a node ask, what
+    /// begins or drops a transaction, and, by the users that it has stored, who looks after it.
     pub(super) async fn wait_for_users(
         &mut self,
         found: Resolved,
@@ -62,6 +62,8 @@ impl Connection {
                 found.command.id,
                 Name::Ping | Name::Echo | Name::Info | Name::Command | Name::Sentinel
             )
+            // Else what follows a refused MULTI could be carried out command by command.
+            || matches!(found.command.id, Name::Multi | Name::Discard | Name::Unwatch)
             || matches!(found.spec().name, "setinfo" | "setname")
             || is_upkeep(found)
                 && self.shared.routing().is_some_and(|own| !own.table().lacks_settings());

@@ -6,15 +6,20 @@ use crate::actors::redis::output::Output;
 use crate::actors::redis::turn::Few;
 use crate::actors::redis::{keyspace, sentinel, server};
 use crate::actors::rounds::Round;
+use crate::database::stored;
 use crate::kv::parse::{
     ConnectionCommand, Parsed, Resolved, ServerCommand, parse_at_port, resolve,
 };
 use crate::kv::spec::Name;
 use crate::kv::{Command, Reply, ReplyError};
 use crate::net::resp::Request;
+use crate::net::turnstile;
 use bytes::Bytes;
 use std::time::Instant;
 use tokio::io::{AsyncRead, AsyncWrite};
+
+/// Behind so many messages of a pipeline their listeners have a turn, so that they keep up.
+const PUBLISHED_MAX: usize = 64;
 
 impl Connection {
     pub(super) async fn run<S: AsyncRead + AsyncWrite + Unpin>(
@@ -39,11 +44,16 @@ impl Connection {
                 Err(error) => Err(error),
             };
             let is_rejected = admitted.is_err();
+            let database = self.database();
             let admitted = admitted.map_err(|error| match found.map(|found| found.command.id) {
                 Some(Name::Exec) => self.transaction.abort(&error),
+                Some(Name::Watch) if error.code == "CLUSTERDOWN" => {
+                    let keys = words[1..].iter().map(|key| stored(database, key));
+                    self.transaction.miss_watch(keys.collect());
+                    error
+                }
                 _ => error,
             });
-            let database = self.database();
             let parsed =
                 admitted.and_then(|found| self.place(parse_at_port(found, words)?, database));
             let is_message =
@@ -126,6 +136,9 @@ impl Connection {
             Ok(Parsed::Publish(news)) => {
                 let shared = self.caller.router.shared();
                 batch.rounds.push(Box::pin(Round::publish(&shared, news)).await);
+                if batch.rounds.len().is_multiple_of(PUBLISHED_MAX) {
+                    Box::pin(turnstile::pass()).await;
+                }
             }
             Ok(Parsed::Connection(ConnectionCommand::Listen(topic, names))) => {
                 self.flush(batch, output).await?;

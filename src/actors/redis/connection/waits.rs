@@ -85,7 +85,6 @@ impl Connection {
                 tokio::select! {
                     biased;
                     () = &mut overdue => return Ok(Reply::NilArray),
-                    settled = &mut rest => break settled,
                     () = output.gone() => return Err(io::ErrorKind::ConnectionAborted.into()),
                     how = entry.unblocked() => return Ok(match how {
                         Unblocked::InTime => Reply::NilArray,
@@ -93,6 +92,8 @@ impl Connection {
                             ReplyError::new("UNBLOCKED", "client unblocked via CLIENT UNBLOCK").into()
                         }
                     }),
+                    // Behind that: a wait that is refused at once, again and again, must not hide it.
+                    settled = &mut rest => break settled,
                     () = inlet.guest.told_to_go() => {
                         // Who waits for ever does not expect nil, and would not get it from Redis.
                         if patience == u64::MAX {
