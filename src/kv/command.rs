@@ -377,7 +377,8 @@ impl Command {
     }
 
     /// Whether it runs a script or a function, by itself or within a transaction.
-    pub(super) fn has_script(&self) -> bool {
+    #[must_use]
+    pub fn has_script(&self) -> bool {
         match self {
             Self::Eval(_) | Self::Call { .. } => true,
             Self::Limited { command, .. } | Self::Traced(command) => command.has_script(),

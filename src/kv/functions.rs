@@ -18,7 +18,8 @@ use std::collections::{BTreeMap, BTreeSet};
 pub const HOME: Bucket = Bucket(0);
 /// All libraries travel in one entry. These numbers are part of the replicated state machine.
 const LIBRARIES_MAX: usize = 256;
-pub(in crate::kv) const LIBRARIES_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Bytes of all their texts.
+pub const LIBRARIES_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The only language.
 const ENGINE: &str = "LUA";
 

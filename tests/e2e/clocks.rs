@@ -116,6 +116,18 @@ fn set_right(wrong_by: i64) {
     assert!((90..=100).contains(&left), "{left} of 100 seconds are left");
     let at = client.command(&["EXPIRETIME", mortal]).integer();
     assert!((later - 2..=later + 2).contains(&at), "it expires at {at} instead of {later}");
+    // A backup has it by the clocks too, also of a key that is restored in pieces.
+    let backup = folder.path().join("backup");
+    client.command(&["RPUSH", "large", "first", &"v".repeat(2 << 20)]);
+    client.command(&["EXPIRE", "large", "100"]);
+    for words in [&["backup"][..], &["restore", "--replace"]] {
+        let done = cluster.ctl(&[words, &[backup.to_str().expect("a plain name")]].concat());
+        assert!(done.status.success(), "{}", outside::text(&done));
+    }
+    for key in [mortal, "large"] {
+        let left = client.command(&["TTL", key]).integer();
+        assert!((60..=102).contains(&left), "{key}: {left} of 100 seconds are left");
+    }
     // Nobody writes any more, and yet it goes in time.
     assert!(client.command(&["SET", mortal, "v", "PX", "1500"]).is_ok());
     assert_eq!(client.command(&["GET", mortal]).text(), "v");

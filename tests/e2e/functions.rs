@@ -48,6 +48,30 @@ fn every_group_has_them_also_one_that_joins_later() {
 }
 
 #[test]
+fn a_restore_puts_functions_back_that_have_changed_libraries() {
+    let cluster = Cluster::start_with(gate::little(), &[]);
+    let mut client = cluster.client(1);
+    let mut load = |libraries: [(&str, &str); 2]| {
+        assert!(client.line("FUNCTION FLUSH").is_ok());
+        for (name, function) in libraries {
+            let body = format!("'{function}', function() return '{name}' end");
+            let text = format!("#!lua name={name}\nredis.register_function({body})");
+            assert_eq!(client.command(&["FUNCTION", "LOAD", &text]).text(), name);
+        }
+    };
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let folder = folder.path().to_str().expect("a plain name");
+    load([("a", "f"), ("b", "g")]);
+    ctl(&cluster, &["backup", folder]);
+    for since in [[("a", "g"), ("b", "f")], [("a", "h"), ("b", "f")]] {
+        load(since);
+        ctl(&cluster, &["restore", "--replace", folder]);
+        let mut client = cluster.client(2);
+        assert_eq!(["FCALL f 0", "FCALL g 0"].map(|call| client.line(call).text()), ["a", "b"]);
+    }
+}
+
+#[test]
 fn they_come_from_redis_and_go_back_and_are_in_backups_as_are_deadlines_of_fields() {
     let Some(redis) = Redis::start() else { return };
     let cluster = Cluster::start_with(gate::half(), &[]);

@@ -242,7 +242,12 @@ impl Following {
                 told = Instant::now();
                 // What was just taken may not be counted there yet.
                 let behind = self.received.bytes.load(Relaxed).saturating_sub(self.done());
-                say(&format!("{} commands carried over, {} to come", self.commands, bytes(behind)));
+                let refused = match self.refused {
+                    0 => String::new(),
+                    count => format!("; {count} were REFUSED, so keys differ"),
+                };
+                let (commands, behind) = (self.commands, bytes(behind));
+                say(&format!("{commands} commands carried over, {behind} to come{refused}"));
             }
             let pause = if is_idle { PAUSE } else { Duration::ZERO };
             tokio::select! {
@@ -335,6 +340,10 @@ impl Following {
 
     fn miss(&mut self, command: &Command, error: &ReplyError) {
         self.lapses.missed(command);
+        // Before 7.0 Redis may send a script itself, and not what it did.
+        if command.has_script() {
+            return self.refuse("a script, which may write keys that it does not name,", error);
+        }
         self.missed += 1;
         if self.missed <= TOLD_MAX {
             say(&format!("{} is made up for at the end; it was refused: {error}", named(command)));

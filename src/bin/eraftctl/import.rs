@@ -18,6 +18,7 @@ use crate::reach::{Reach, newest};
 use eraft::client::{Client, ClientError};
 use eraft::kv::{Command, Reply};
 use eraft::rdb::{DumpFile, RdbError, Record};
+use functions::Libraries;
 pub(crate) use functions::change_functions;
 pub(crate) use keys::Choice;
 use keys::Reader;
@@ -151,6 +152,7 @@ impl<'a> Loading<'a> {
     }
 
     async fn load(&mut self, mut steps: mpsc::Receiver<Step>) -> Result<(), Trouble> {
+        let mut libraries = Libraries::default();
         while let Some(step) = steps.recv().await {
             match step {
                 Step::Batch(batch) => {
@@ -160,9 +162,9 @@ impl<'a> Loading<'a> {
                     self.begin(batch);
                 }
                 Step::Large { name, pieces } => self.load_large(name, pieces).await?,
-                Step::Library { line, load } => {
-                    if let Err(why) = change_functions(&self.client, load).await {
-                        self.counts.refuse(format!("the functions of {line:?}: {why}"));
+                Step::Library(text, policy) => {
+                    if let Err(why) = libraries.load(&self.client, text, policy).await {
+                        self.counts.refuse(why);
                     }
                 }
                 Step::Expired => self.counts.expired += 1,
@@ -171,6 +173,9 @@ impl<'a> Loading<'a> {
                     self.progress.tell(position, format_args!("{} keys", self.counts.written));
                 }
             }
+        }
+        for why in libraries.finish(&self.client).await {
+            self.counts.refuse(why);
         }
         while !self.under_way.is_empty() {
             self.settle_one().await?;
@@ -217,21 +222,22 @@ impl<'a> Loading<'a> {
         name: Named,
         mut pieces: mpsc::Receiver<Command>,
     ) -> Result<(), Trouble> {
-        let mut last = Ok(Reply::Nil);
+        // If the last piece never comes, the reader says why. Where this ends before, it sees that nobody wants them.
         while let Some(piece) = pieces.recv().await {
-            last = self.client.execute(piece).await.and_then(as_one);
-            if last.is_err() {
-                break;
+            let is_last = piece.has_script();
+            match self.client.execute(piece).await.and_then(as_one) {
+                Ok(Reply::Array(replies)) if is_last => match &replies[..] {
+                    [_, Reply::Integer(placed @ 0..)] => {
+                        return self.settle(name, Ok(Reply::Integer(*placed)));
+                    }
+                    [Reply::Integer(1), _] => self.counts.expired += 1,
+                    _ => self.counts.refuse(format!("{name}: somebody has removed its pieces")),
+                },
+                Ok(_) => {}
+                trouble => return self.settle(name, trouble),
             }
         }
-        // Who reads the file sees that nobody wants the rest.
-        drop(pieces);
-        // The last piece gives the key its place, and answers a number. If it never came, the reader says why.
-        if matches!(last, Ok(Reply::Nil | Reply::Array(_))) {
-            Ok(())
-        } else {
-            self.settle(name, last)
-        }
+        Ok(())
     }
 }
 

@@ -3,8 +3,10 @@
 use crate::answer::{Answer, Trouble, print, print_json, say};
 use crate::args::Init;
 use crate::reach::Reach;
+use crate::upgrade::heard;
 use eraft::net::message::{AdminRequest, AdminResponse, TableAnswer};
-use eraft::shard::TOGETHER;
+use eraft::report::said::everyone;
+use eraft::shard::{TOGETHER, Table};
 use serde::Serialize;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -56,11 +58,8 @@ async fn attempt(reach: &Reach, init: &Init) -> Result<Answer, Trouble> {
                 return Err(Trouble::new("the node gave an answer that does not fit the question"));
             }
         };
-        let raised = timeout(RAISING.min(reach.timeout), raised(reach, &endpoint.address));
-        if !existed && raised.await.is_err() {
-            say(
-                "the feature level is still the first; `eraftctl upgrade` raises it, or says why not",
-            );
+        if !existed {
+            spread_level(reach, &endpoint.address).await;
         }
         if reach.json {
             print_json(&Document { cluster, existed })?;
@@ -77,12 +76,24 @@ async fn attempt(reach: &Reach, init: &Init) -> Result<Answer, Trouble> {
     Err(Trouble::new(format!("no node answered: {}", reasons.join("; "))))
 }
 
-/// Ends when a new cluster has raised its feature level. Nodes that are restarted before that leave it to a person.
-async fn raised(reach: &Reach, address: &str) {
-    while !matches!(
-        reach.ask(address, &AdminRequest::Table(None)).await,
-        Ok(AdminResponse::Table(TableAnswer::Found(table))) if table.feature_level > 1
-    ) {
-        sleep(PAUSE / 20).await;
+/// Waits until a new cluster has raised its feature level, and a little for its nodes to hear of it.
+async fn spread_level(reach: &Reach, address: &str) {
+    match timeout(RAISING.min(reach.timeout), raised(reach, address)).await {
+        Ok(table) => _ = timeout(PAUSE, heard(reach, everyone(&reach.endpoints, &table))).await,
+        // Nodes that are restarted before that leave it to a person.
+        Err(_) => say(
+            "the feature level is still the first; `eraftctl upgrade` raises it, or says why not",
+        ),
+    }
+}
+
+async fn raised(reach: &Reach, address: &str) -> Box<Table> {
+    loop {
+        match reach.ask(address, &AdminRequest::Table(None)).await {
+            Ok(AdminResponse::Table(TableAnswer::Found(table))) if table.feature_level > 1 => {
+                return table;
+            }
+            _ => sleep(PAUSE / 20).await,
+        }
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::answer::{Answer, Trouble, print, print_json};
 use crate::leader::leader;
-use crate::reach::{Reach, Said, newest, refused};
+use crate::reach::{Endpoint, Reach, Said, newest, refused};
 use crate::words::Upgrade;
 use eraft::ids::GroupId;
 use eraft::net::message::{AdminRequest, AdminResponse};
@@ -34,7 +34,9 @@ pub(crate) async fn run(reach: &Reach, upgrade: Upgrade) -> Result<Answer, Troub
                     AdminResponse::Upgraded { from, to } if from < to || to >= LEVEL_NEWEST => {
                         if from < to && !upgrade.dry_run {
                             // It is done, whoever is late to hear of it.
-                            let _ = timeout(patience, heard(reach, said)).await;
+                            let there = said.into_iter().filter(|one| one.1.is_ok());
+                            let there = there.map(|one| one.0).collect();
+                            let _ = timeout(patience, heard(reach, there)).await;
                         }
                         return done(reach, upgrade, from, to);
                     }
@@ -59,10 +61,9 @@ pub(crate) async fn run(reach: &Reach, upgrade: Upgrade) -> Result<Answer, Troub
     }
 }
 
-/// Ends when the nodes that have answered know the newest table: until then they refuse what is new.
-async fn heard(reach: &Reach, said: Vec<Said>) -> Result<(), Trouble> {
+/// Ends when those of these nodes that answer know the newest table: until then they refuse what is new.
+pub(crate) async fn heard(reach: &Reach, mut late: Vec<Endpoint>) -> Result<(), Trouble> {
     let version = newest(&reach.client().await?).await?.version;
-    let mut late: Vec<_> = said.into_iter().filter(|one| one.1.is_ok()).map(|one| one.0).collect();
     while !late.is_empty() {
         sleep(LOOK / 4).await;
         let said = reach.statuses(late, Instant::now() + PATIENCE).await.into_iter();

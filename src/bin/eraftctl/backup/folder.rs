@@ -155,7 +155,10 @@ impl Chain {
             if let Some(since) = &manifest.since
                 && !since.buckets.is_empty()
             {
-                next = Some((dir.join(&since.dir), Some(since.checksum.clone())));
+                // Else the path would grow by `../NAME` with each, beyond what the system takes.
+                let earlier = dir.join(&since.dir);
+                let earlier = earlier.canonicalize().unwrap_or(earlier);
+                next = Some((earlier, Some(since.checksum.clone())));
             }
             found.push((dir, manifest));
             if found.len() > CHAIN_MAX {
@@ -233,4 +236,32 @@ fn check_one(path: &Path, manifest: &Manifest) -> Result<(), Trouble> {
         return Err(damaged());
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::manifest::Since;
+    use super::*;
+    use std::collections::BTreeMap;
+    use std::time::Duration;
+
+    #[test]
+    fn the_longest_chain_is_found_whatever_its_names() {
+        let all = tempfile::tempdir().unwrap();
+        let name = |number: usize| format!("hourly-backup-{number:06}");
+        for number in 0..CHAIN_MAX {
+            let since = number.checked_sub(1).map(|earlier| Since {
+                dir: Path::new("..").join(name(earlier)),
+                checksum: hex(0),
+                buckets: "1".into(),
+            });
+            let manifest =
+                Manifest::new(String::new(), Duration::ZERO, (0, 0, 0), since, BTreeMap::new());
+            let dir = all.path().join(name(number));
+            fs::create_dir(&dir).unwrap();
+            fs::write(dir.join(MANIFEST), serde_json::to_vec(&manifest).unwrap()).unwrap();
+        }
+        let chain = Chain::open(&all.path().join(name(CHAIN_MAX - 1)));
+        assert_eq!(chain.map(|chain| chain.is_full()).map_err(|why| why.to_string()), Ok(true));
+    }
 }

@@ -6,7 +6,7 @@ use super::value::{Value, WHOLE_BYTES_MAX};
 use eraft::database::{DATABASES, split, stored};
 use eraft::ids::Bucket;
 use eraft::kv::Command;
-use eraft::kv::functions::{FunctionCommand, Policy};
+use eraft::kv::functions::Policy;
 use eraft::limits::{PIPELINE_COMMANDS_MAX, VALUE_BYTES_MAX};
 use eraft::rdb::{DumpFile, Part, RdbError, Record, read_value, sealed};
 use eraft::shard::bucket_of;
@@ -73,11 +73,9 @@ impl Reader {
                 // An earlier backup of a chain: the newest has all functions.
                 Record::Functions(_) if self.choice.buckets.is_some() => {}
                 Record::Functions(text) => {
-                    let first = text.split(|byte| *byte == b'\n').next().unwrap_or_default();
-                    let line = String::from_utf8_lossy(first).into_owned();
                     let policy =
                         if self.choice.replaces { Policy::Replace } else { Policy::Repeat };
-                    self.say(Step::Library { line, load: FunctionCommand::Load(text, policy) })?;
+                    self.say(Step::Library(text, policy))?;
                 }
             }
         }

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use eraft::kv::Command;
-use eraft::kv::functions::FunctionCommand;
+use eraft::kv::functions::Policy;
 use eraft::rdb::RdbError;
 use eraft::text::{Lines, printable};
 use std::fmt;
@@ -35,11 +35,8 @@ pub(super) type Batch = Vec<(Named, Command)>;
 
 /// See the module's first lines.
 pub(super) enum Step {
-    /// A library of functions, and its first line.
-    Library {
-        line: String,
-        load: FunctionCommand,
-    },
+    /// The text of a library of functions.
+    Library(Bytes, Policy),
     Batch(Batch),
     /// A key that is made by several commands, one after the other. The last one's reply counts.
     Large {

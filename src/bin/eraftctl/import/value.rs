@@ -19,19 +19,16 @@ const PIECES_AHEAD: usize = 4;
 /// A large key that never gets all its pieces goes after a day.
 const HALF_MILLIS: i64 = 86_400_000;
 
-/// Gives what was made its place and its expiry, at once: under the second key, in place of what is there if the
-/// first argument is 1, until the second one if that is not 0.
+/// Gives what was made its place: under the second key, in place of what is there if the argument is 1. Answers
+/// whether it did, and -1 if the first key is gone.
 const PLACE: &str = "
-if ARGV[1] == '0' and redis.call('EXISTS', KEYS[2]) == 1 then
+if redis.call('EXISTS', KEYS[1]) == 0 then
+  return -1
+elseif ARGV[1] == '0' and redis.call('EXISTS', KEYS[2]) == 1 then
   redis.call('UNLINK', KEYS[1])
   return 0
 end
 redis.call('RENAME', KEYS[1], KEYS[2])
-if ARGV[2] == '0' then
-  redis.call('PERSIST', KEYS[2])
-else
-  redis.call('PEXPIREAT', KEYS[2], ARGV[2])
-end
 return 1
 ";
 
@@ -79,6 +76,10 @@ fn command(words: Vec<Bytes>) -> Command {
 
 fn words<const N: usize>(words: [&[u8]; N]) -> Command {
     command(words.map(Bytes::copy_from_slice).into())
+}
+
+fn expire(key: Bytes, deadline: Deadline) -> Command {
+    Command::Expire { key, deadline, condition: ExpireCondition::default() }
 }
 
 impl Large {
@@ -206,8 +207,7 @@ impl<'a> Value<'a> {
         if !std::mem::replace(&mut large.has_begun, true) {
             // An earlier import may have been ended before it had put it in its place.
             commands.insert(0, Command::Del { keys: vec![large.name.clone()] });
-            let (key, deadline) = (large.name.clone(), Deadline::After(HALF_MILLIS));
-            commands.push(Command::Expire { key, deadline, condition: ExpireCondition::default() });
+            commands.push(expire(large.name.clone(), Deadline::After(HALF_MILLIS)));
         }
         let piece = Command::Together { watched: Vec::new(), commands };
         // Who takes them may have given up: then the rest is read and forgotten.
@@ -247,15 +247,22 @@ impl<'a> Value<'a> {
             self.send(steps)?;
         }
         if let Some(Large { pieces, name, .. }) = self.large {
-            let _ = pieces.blocking_send(self.name.placed(Command::Eval(Box::new(Eval {
+            // Not by the script, which would take it for the group's time and not for that of the clocks.
+            let life = match self.deadline {
+                Some(at) => expire(name.clone(), Deadline::At(at)),
+                None => Command::Persist { key: name.clone() },
+            };
+            let place = Command::Eval(Box::new(Eval {
                 name: Digest::of(PLACE.as_bytes()),
                 text: Some(PLACE.into()),
                 keys: vec![name, key.clone()],
-                arguments: vec![word(u8::from(self.replaces)), word(deadline)],
+                arguments: vec![word(u8::from(self.replaces))],
                 is_read_only: false,
                 random: 0,
                 database: 0,
-            }))));
+            }));
+            let commands = [life, place].map(|command| self.name.placed(command)).into();
+            let _ = pieces.blocking_send(Command::Together { watched: Vec::new(), commands });
         }
         Ok(None)
     }
