@@ -1,5 +1,5 @@
-//! What peers say of their clocks: for each the distance from ours, as of its last words. From these the
-//! median of a group's voters is taken (see `group::clock`).
+//! What peers say of their clocks: for each the distance from our monotonic one, which nobody sets, as of its
+//! last words. From these the median of a group's voters is taken (see `group::clock`).
 //!
 //! A word that was held up makes its clock seem behind, and locks that are stamped by it end early. So the quickest
 //! of the last words counts, as in NTP (RFC 5905, section 10).
@@ -23,7 +23,7 @@ pub struct PeerClocks(RwLock<BTreeMap<NodeId, Heard>>);
 #[derive(Clone, Copy, Debug)]
 struct Heard {
     at: MonoMillis,
-    /// The peer's clock minus ours, milliseconds: the most in the present run of words, and in the one before.
+    /// The peer's clock minus our monotonic one, milliseconds: the most in the present run of words, and in the one before.
     most: [i64; 2],
     words: u32,
 }
@@ -36,8 +36,8 @@ impl Heard {
 
 impl PeerClocks {
     /// A peer told its clock.
-    pub fn heard(&self, peer: NodeId, clock: UnixMillis, wall: UnixMillis, now: MonoMillis) {
-        let ahead = i64::try_from(i128::from(clock.0) - i128::from(wall.0)).unwrap_or(0);
+    pub fn heard(&self, peer: NodeId, clock: UnixMillis, now: MonoMillis) {
+        let ahead = distance(clock, now);
         let first = Heard { at: now, most: [ahead; 2], words: 0 };
         let mut all = self.0.write().expect("no panic while held");
         let heard = all.entry(peer).or_insert(first);
@@ -56,8 +56,9 @@ impl PeerClocks {
 
     /// The median of these voters' clocks, ours among them, if a majority of them is known.
     ///
-    /// With an even number known, the smaller of the two in the middle: expiring late does less harm
-    /// than expiring early.
+    /// With an even number known, what the absent ones said last decides between the two in the middle: else time
+    /// would follow one wrong clock, and jump when they are back. Without that the smaller one counts: expiring late
+    /// does less harm than expiring early.
     pub fn median(
         &self,
         me: NodeId,
@@ -66,22 +67,25 @@ impl PeerClocks {
         now: MonoMillis,
     ) -> Option<UnixMillis> {
         let heard = self.0.read().expect("no panic while held");
-        let mut ahead: Vec<i64> = voters
-            .iter()
-            .filter_map(|voter| {
-                if *voter == me {
-                    return Some(0);
-                }
-                heard.get(voter).filter(|h| now.since(h.at) <= FRESH_MILLIS).map(Heard::ahead)
-            })
-            .collect();
-        if ahead.len() * 2 <= voters.len() {
+        let said = |voter: &NodeId| match heard.get(voter) {
+            _ if *voter == me => Some((distance(wall, now), true)),
+            heard => heard.map(|heard| (heard.ahead(), now.since(heard.at) <= FRESH_MILLIS)),
+        };
+        let mut all = Vec::from_iter(voters.iter().filter_map(said));
+        all.sort_unstable();
+        let fresh = || all.iter().filter_map(|(ahead, is_fresh)| is_fresh.then_some(*ahead));
+        let known = fresh().count();
+        if known * 2 <= voters.len() {
             return None;
         }
-        ahead.sort_unstable();
-        let middle = ahead[(ahead.len() - 1) / 2];
-        Some(UnixMillis(wall.0.saturating_add_signed(middle)))
+        let (low, high) = (fresh().nth((known - 1) / 2)?, fresh().nth(known / 2)?);
+        let middle = all[(all.len() - 1) / 2].0.clamp(low, high);
+        Some(UnixMillis(now.0.saturating_add_signed(middle)))
     }
+}
+
+fn distance(clock: UnixMillis, now: MonoMillis) -> i64 {
+    i64::try_from(i128::from(clock.0) - i128::from(now.0)).unwrap_or(i64::MAX)
 }
 
 #[cfg(test)]
@@ -96,19 +100,45 @@ mod tests {
         let voters = [NodeId(1), NodeId(2), NodeId(3)];
         let clocks = PeerClocks::default();
         assert_eq!(clocks.median(NodeId(1), &voters, WALL, NOW), None);
-        clocks.heard(NodeId(2), UnixMillis(4_000_000_000_000), WALL, NOW);
+        clocks.heard(NodeId(2), UnixMillis(4_000_000_000_000), NOW);
         // Of two clocks the slower one is believed.
         assert_eq!(clocks.median(NodeId(1), &voters, WALL, NOW), Some(WALL));
-        clocks.heard(NodeId(3), UnixMillis(50_040), WALL, NOW);
+        clocks.heard(NodeId(3), UnixMillis(50_040), NOW);
         assert_eq!(clocks.median(NodeId(1), &voters, WALL, NOW), Some(UnixMillis(50_040)));
+    }
+
+    #[test]
+    fn our_own_clock_takes_no_other_along_when_it_is_set() {
+        let (voters, clocks) = ([1, 2, 3].map(NodeId), PeerClocks::default());
+        voters[1..].iter().for_each(|peer| clocks.heard(*peer, WALL, NOW));
+        for wall in [0, 4_000_000_000_000] {
+            assert_eq!(clocks.median(NodeId(1), &voters, UnixMillis(wall), NOW), Some(WALL));
+        }
+    }
+
+    #[test]
+    fn a_voter_that_is_away_decides_between_the_others() {
+        let voters = [1, 2, 3].map(NodeId);
+        let (later, wall) = (MonoMillis(NOW.0 + 60_000), UnixMillis(WALL.0 + 60_000));
+        for wrong in [0, 4_000_000_000_000] {
+            let clocks = PeerClocks::default();
+            clocks.heard(NodeId(3), WALL, NOW);
+            clocks.heard(NodeId(2), UnixMillis(wrong), later);
+            assert_eq!(clocks.median(NodeId(1), &voters, wall, later), Some(wall));
+            // They agree now, and it does not count.
+            clocks.heard(NodeId(2), UnixMillis(7), later);
+            assert_eq!(
+                clocks.median(NodeId(1), &voters, UnixMillis(7), later),
+                Some(UnixMillis(7))
+            );
+        }
     }
 
     #[test]
     fn words_that_were_held_up_set_no_clock_back() {
         let clocks = PeerClocks::default();
         let after = |words, behind| {
-            (0..words)
-                .for_each(|_| clocks.heard(NodeId(2), UnixMillis(WALL.0 - behind), WALL, NOW));
+            (0..words).for_each(|_| clocks.heard(NodeId(2), UnixMillis(WALL.0 - behind), NOW));
             WALL.0 - clocks.median(NodeId(1), &[NodeId(1), NodeId(2)], WALL, NOW).unwrap().0
         };
         assert_eq!([after(WORDS, 1), after(WORDS, 500), after(1, 1)], [1, 1, 1]);
@@ -120,7 +150,7 @@ mod tests {
     fn old_words_are_not_believed() {
         let voters = [NodeId(1), NodeId(2), NodeId(3)];
         let clocks = PeerClocks::default();
-        clocks.heard(NodeId(2), WALL, WALL, NOW);
+        clocks.heard(NodeId(2), WALL, NOW);
         let later = MonoMillis(NOW.0 + FRESH_MILLIS + 1);
         assert_eq!(clocks.median(NodeId(1), &voters, WALL, later), None);
         assert_eq!(clocks.median(NodeId(1), &[NodeId(1)], WALL, later), Some(WALL));

@@ -188,9 +188,9 @@ impl World {
             }
             Parcel::Snapshot(from, frame, _) => process.push_frame(from, frame),
             Parcel::Pulse(from, pulse) => {
-                let (wall, mono) = (node.clock.wall(now), node.clock.mono(now));
+                let mono = node.clock.mono(now);
                 if node.warden.watch.heard(from, &pulse, mono) {
-                    node.clocks.heard(from, pulse.clock, wall, mono);
+                    node.clocks.heard(from, pulse.clock, mono);
                 }
             }
             Parcel::Unit(unit) if process.driver(unit.group).is_none() => {

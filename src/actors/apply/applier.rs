@@ -298,6 +298,7 @@ impl<S: ApplySink> Applier<S> {
                 ApplyItem::Ahead(millis) => {
                     let hosted = self.groups.get_mut(&group);
                     if let Some(machine) = hosted.and_then(|hosted| hosted.machine.as_mut()) {
+                        tell_of_time(group, machine.ahead(), millis);
                         machine.set_ahead(millis);
                     }
                 }
@@ -480,5 +481,17 @@ impl<S: ApplySink> Applier<S> {
             self.sink.worked(self.entries, self.commands, self.overlay.bytes());
             (self.entries, self.commands) = (0, 0);
         }
+    }
+}
+
+/// Logs when a group's time parts from the nodes' clocks, and when they meet again.
+fn tell_of_time(group: GroupId, before: i64, ahead_ms: i64) {
+    if before == 0 && ahead_ms != 0 {
+        tracing::warn!(
+            %group, ahead_ms,
+            "the group's time differs from the nodes' clocks, which were set: move no buckets until they agree"
+        );
+    } else if before != 0 && ahead_ms == 0 {
+        tracing::info!(%group, "the group's time agrees with the nodes' clocks again");
     }
 }
