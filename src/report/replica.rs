@@ -30,9 +30,11 @@ pub fn is_so(said: &[Said], wished: Wished) -> bool {
     let votes = leader.voters.contains(&wished.node);
     let belongs = votes || leader.learners.contains(&wished.node);
     let own = replicas.iter().find(|(node, _)| *node == wished.node);
+    let answers = said.iter().flat_map(|(_, status)| status).any(|it| it.node == wished.node);
+    let takes_part = own.is_some_and(|(_, one)| matches!(&*one.role, "leader" | "follower"));
     match wished.wanted {
         // The vote may be that of a disk which the node has lost.
-        true => votes && own.is_none_or(|(_, one)| one.role != "joining"),
+        true => votes && (takes_part || !answers),
         false => !belongs && own.is_none(),
     }
 }
@@ -62,8 +64,10 @@ mod tests {
         assert!(!is_so(&learner, wished(true)) && !is_so(&learner, wished(false)));
         let voter = [said(1, "leader", &[1, 2, 3], &[])];
         assert!(is_so(&voter, wished(true)) && !is_so(&voter, wished(false)));
-        let wiped = [said(1, "leader", &[1, 2, 3], &[]), said(3, "joining", &[], &[])];
-        assert!(!is_so(&wiped, wished(true)));
+        for role in ["joining", "failed", "starting", "observer", "follower"] {
+            let there = [said(1, "leader", &[1, 2, 3], &[]), said(3, role, &[], &[])];
+            assert_eq!(is_so(&there, wished(true)), role == "follower");
+        }
         let removed = [said(1, "leader", &[1, 2], &[]), said(3, "joining", &[1, 2], &[])];
         assert!(!is_so(&removed, wished(false)));
         assert!(is_so(&removed[..1], wished(false)));

@@ -14,6 +14,7 @@ use crate::outside;
 use crate::reply::Reply;
 use crate::status::Status;
 use crate::stop::Stop;
+use crate::talk::until;
 
 /// Bytes of a value; with as many values the copy is large enough to be seen on the disk.
 const VALUE_BYTES: usize = 64 * 1024;
@@ -54,8 +55,10 @@ fn write_and_read(cluster: &Nodes, observer: u16, rounds: std::ops::Range<usize>
         assert!(writer.command(&["SET", "seen", &round]).is_ok());
         assert_eq!(reader.command(&["GET", "seen"]), Reply::Bulk(round.into_bytes()));
     }
-    let redirected = reader.command(&["SET", "seen", "x"]);
-    assert!(redirected.text().starts_with("MOVED "), "{redirected}");
+    for line in ["SET seen x", "XREAD BLOCK 300 STREAMS stream 0"] {
+        let redirected = reader.line(line);
+        assert!(redirected.to_string().contains("MOVED "), "{line}: {redirected}");
+    }
     assert!(reader.command(&["READWRITE"]).is_ok());
     assert!(reader.command(&["GET", "seen"]).text().starts_with("MOVED "));
 }
@@ -157,6 +160,31 @@ fn an_observer_dies_unnoticed_and_leaves_its_space_when_it_goes() {
     // It may come back: as if it had never been there.
     add(&cluster, observer);
     write_and_read(&cluster, observer, 100..150);
+}
+
+#[test]
+fn a_voter_that_is_to_observe_votes_until_it_is_replaced() {
+    let (mut cluster, heir) = start(gate::little());
+    let old = leader(&cluster.wait_until_settled());
+    let voter = places(&cluster).0.into_iter().find(|node| *node != old).expect("three vote");
+    cluster.kill(heir);
+    let change = |what, how, node: u16| help(&cluster, &[what, how, "1", &node.to_string()]);
+    change("replica", "add", heir);
+    change("replica", "remove", voter);
+    let version = change("observer", "add", voter)["config"].as_u64().expect("a version");
+    until("it has the table", || {
+        let status = cluster.status();
+        (status.node(voter).table >= Some(version)).then_some(())
+    });
+    cluster.kill(voter);
+    cluster.revive(voter);
+    cluster.kill(old);
+    cluster.wait_for_status("another leads", LIMIT, |status| {
+        status.group(GROUP).leader.is_some_and(|leader| leader != old)
+    });
+    cluster.revive(heir);
+    cluster.revive(old);
+    wait_for_copy(&cluster, voter);
 }
 
 /// Whether a node that has destroyed its replica keeps fewer bytes of tables than these. The journal before them

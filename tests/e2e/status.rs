@@ -27,6 +27,9 @@ pub(crate) struct Node {
     /// The life of its disk.
     #[serde(default)]
     pub(crate) disk: String,
+    /// The version of its config table.
+    #[serde(default)]
+    pub(crate) table: Option<u64>,
     /// What is wrong with who it is.
     #[serde(default)]
     pub(crate) troubles: Vec<String>,

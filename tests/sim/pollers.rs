@@ -262,6 +262,7 @@ impl World {
             health: &node.warden.health,
             disk_low: false,
             leaders: &poller.leaders,
+            claimant: &|_| None,
             given: &given,
             replicas: &poller.replicas,
             secretaries: &BTreeSet::new(),
@@ -317,8 +318,8 @@ impl World {
                 process.push(group, Event::Helpers { observers, secretaries });
                 node.poller.follow.told_helpers(group, helpers);
             }
-            // Tables arrive by themselves, and there are no secretaries.
-            Step::Ask(_) | Step::Employ(_) | Step::Dismiss(_) => {}
+            // Tables arrive by themselves, and there are no secretaries and no recoveries.
+            Step::LeaveBehind(..) | Step::Ask(_) | Step::Employ(_) | Step::Dismiss(_) => {}
         }
         self.plan_turns(id);
     }

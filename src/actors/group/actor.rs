@@ -156,6 +156,7 @@ impl GroupActor {
             "replica is up"
         );
         self.seed.board.belongs.store(core.belongs(self.seed.shared.node), Relaxed);
+        self.seed.board.observer.store(core.driver.is_observer(), Relaxed);
         self.set_line(core.line);
         // Nobody speaks for it before all that is known, and the poller looks when a lead is published.
         self.seed.board.set_disk(core.disk);
@@ -237,6 +238,7 @@ impl GroupActor {
             "the group goes on without this replica: it is destroyed"
         );
         self.gone = true;
+        board.belongs.store(false, Relaxed);
         if let Some(mut core) = self.core.take() {
             self.abandon(&mut core.driver);
         }

@@ -39,7 +39,7 @@ pub struct GroupSeed {
     pub apply: ApplyInbox,
     /// What it publishes.
     pub board: Arc<Board>,
-    /// It is a copy for reading, and no member.
+    /// The table wants a copy for reading here, and no member.
     pub observer: bool,
 }
 
@@ -143,7 +143,8 @@ pub(super) async fn build(seed: GroupSeed, generation: Generation) -> Result<Cor
     // Followers serve no reads, so they need not hear of each commit at once.
     config.eager_commit = false;
     config.quiet_ticks = Some(limits::QUIET_TICKS);
-    config.observer = seed.observer;
+    // A member that is on its way out goes on voting: its group may need it until it is replaced.
+    config.observer = seed.observer && !opened.membership.holds(node, disk);
     config.promotion_lag_max = Some(limits::PROMOTION_LAG_MAX);
     config.disk = Some(disk);
     if seed.shared.requests.on_leases.load(Relaxed) {

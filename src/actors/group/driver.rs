@@ -36,7 +36,7 @@ use crate::actors::liveness::Health;
 use crate::controls::{Control, active};
 use crate::ids::{Era, Generation, GroupId, Incarnation, Index, NodeId, ReadyNumber, Term};
 use crate::limits;
-use crate::net::message::Unit;
+use crate::net::message::{Refusal, Unit};
 use crate::raft::{
     Decree, DecreeError, Membership, Message, MessageBody, ProgressState, Raft, ReadContext, Ready,
     Role, SnapshotMeta, Status, StepError,
@@ -77,6 +77,8 @@ pub struct Driver {
     /// The entry that was applied last has left keys whose time has come.
     is_sweep_cut: bool,
     tidying: Tidying,
+    /// The last entry of the leaders before this one.
+    inherited: Index,
     /// The entry that will expire what is due, and when it was proposed.
     due_entry: Option<(Index, MonoMillis)>,
     /// Questions of peers that wait for it, each with its index from the end of their turn on.
@@ -153,6 +155,7 @@ impl Driver {
             next_due: applied.next_due,
             is_sweep_cut: false,
             tidying: Tidying::new(applied.has_litter),
+            inherited: Index(0),
             due_entry: None,
             questions: Vec::new(),
             ahead: 0,
@@ -283,7 +286,7 @@ impl Driver {
         self.catch_up(now.mono);
         match event {
             Event::Tick => {
-                self.tick(now);
+                self.tick(now, out);
                 self.shorten_log(now.mono, out);
             }
             Event::Peer(disk, messages) => self.step(disk, messages, now, out),
@@ -392,10 +395,16 @@ impl Driver {
         self.freshness == Freshness::Unknown && self.lead.leader.is_some()
     }
 
+    /// Whether it is a copy for reading, and no member.
+    #[must_use]
+    pub fn is_observer(&self) -> bool {
+        self.raft.is_observer()
+    }
+
     /// Whether it may be asked to read, though it does not lead.
     #[must_use]
     pub fn can_observe(&self) -> bool {
-        self.raft.can_observe()
+        self.raft.can_observe() && !self.reads.are_late(self.handed_over)
     }
 
     /// Whether this is how it takes the nodes to be.
@@ -416,10 +425,13 @@ impl Driver {
         }
     }
 
-    fn tick(&mut self, now: Now) {
+    fn tick(&mut self, now: Now, out: &mut Effects) {
         if !self.raft.is_quiet() {
             self.raft.tick();
             self.ticked_at = Some(now.mono);
+        }
+        if self.raft.is_observer() && self.reads.have_waited(self.handed_over, now.mono) {
+            self.reads.abandon(Refusal::NotLeader(self.lead.leader), &mut out.answers);
         }
         // An entry whose lead was lost may never come: do not wait for it for ever.
         if self.due_entry.is_some_and(|(_, at)| now.mono.since(at) > DUE_RETRY_MILLIS) {

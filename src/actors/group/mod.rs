@@ -15,6 +15,8 @@ mod log_span;
 mod memberships;
 pub mod message;
 mod neighbours;
+#[cfg(test)]
+mod observer_tests;
 mod passing;
 #[cfg(test)]
 mod passing_tests;

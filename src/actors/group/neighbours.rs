@@ -76,6 +76,12 @@ impl Neighbours {
         self.health.slow
     }
 
+    /// Whether a node is taken for dead.
+    #[must_use]
+    pub(super) fn is_lost(&self, node: NodeId) -> bool {
+        self.health.is_lost(node)
+    }
+
     /// The nodes whose disks are slow or nearly full.
     fn unfit(&self) -> Vec<NodeId> {
         let peers = self.health.peers.iter().filter(|(_, peer)| !peer.can_lead());

@@ -5,7 +5,11 @@ use super::event::{ConfirmedRead, ReplyTo};
 use crate::ids::Index;
 use crate::net::message::{Answer, Outcome, Refusal};
 use crate::raft::{ReadContext, ReadState};
+use crate::time::MonoMillis;
 use std::collections::{BTreeMap, VecDeque};
+
+/// An observer whose reads have waited so long for their entries leaves reading to the leader, until it has those.
+const LATE_MILLIS: u64 = 300;
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
@@ -16,6 +20,10 @@ pub(super) struct Reads {
     asked: BTreeMap<ReadContext, (Index, Vec<ConfirmedRead>)>,
     /// Confirmed at an index.
     confirmed: VecDeque<(Index, Vec<ConfirmedRead>)>,
+    /// At an observer: an entry that reads wait for, and since when.
+    awaited: Option<(Index, MonoMillis)>,
+    /// And the last one that came too late.
+    missed: Index,
     last_context: u64,
     units: usize,
 }
@@ -82,6 +90,21 @@ impl Reads {
         ready
     }
 
+    /// Whether reads have waited too long for an entry behind the one at `handed_over`.
+    pub(super) fn have_waited(&mut self, handed_over: Index, now: MonoMillis) -> bool {
+        let awaited = self.awaited.filter(|(index, _)| *index > handed_over);
+        self.awaited = awaited.or(self.confirmed.back().map(|(index, _)| (*index, now)));
+        let late = self.awaited.take_if(|(_, since)| now.since(*since) >= LATE_MILLIS);
+        self.missed = late.map_or(self.missed, |(index, _)| index);
+        late.is_some()
+    }
+
+    /// Whether that entry has still not come.
+    #[must_use]
+    pub(super) fn are_late(&self, handed_over: Index) -> bool {
+        handed_over < self.missed
+    }
+
     /// The core lost this read (the lead changed): not done.
     pub(super) fn lost(
         &mut self,
@@ -103,7 +126,7 @@ impl Reads {
         }
     }
 
-    /// The replica is given up: neither the confirmed ones will be answered.
+    /// Neither the confirmed ones will be answered.
     pub(super) fn abandon(&mut self, refusal: Refusal, answers: &mut Vec<(ReplyTo, Answer)>) {
         self.refuse_all(refusal, answers);
         for (_, reads) in std::mem::take(&mut self.confirmed) {

@@ -99,7 +99,8 @@ impl GroupActor {
     fn tell_era(&mut self, peer: NodeId, verdict: Verdict) {
         let (group, era, now) = (self.seed.group, self.line.era(), self.seed.shared.mono());
         let last = self.told_era.get(&peer);
-        if last.is_some_and(|last: &MonoMillis| now.since(*last) < TELL_MILLIS) {
+        let is_survivor = matches!(self.line, Line::LeftBehind(_)) && self.goes_on(peer, era);
+        if is_survivor || last.is_some_and(|last: &MonoMillis| now.since(*last) < TELL_MILLIS) {
             return;
         }
         self.told_era.insert(peer, now);
@@ -116,6 +117,14 @@ impl GroupActor {
         // Lost: it is told again when it next speaks.
         let told = PeerMessage::LeftBehind { group, era, leader };
         let _ = self.seed.shared.peers.control(peer, &told);
+    }
+
+    /// Whether the table says that this era is to begin on this node. Its replica is in the one before until it has
+    /// written the decree, and would be lost for good if it took itself for left behind.
+    fn goes_on(&self, node: NodeId, era: Era) -> bool {
+        let routing = self.seed.shared.routing();
+        let known = routing.and_then(|it| it.table().groups.get(&self.seed.group)?.recovery);
+        known.is_some_and(|known| (known.node, known.era) == (node, era))
     }
 
     /// Nodes that were left behind hear nothing of the group any more, but their clients ask for it.
@@ -139,6 +148,7 @@ impl GroupActor {
         match self.line {
             // It is not built yet, and looks again when it is.
             Line::Unknown => self.heard_era = self.heard_era.max(Some(era)),
+            Line::In(_) if leader.is_none() && self.goes_on(self.seed.shared.node, era) => {}
             Line::In(own) | Line::LeftBehind(own) if era.number > own.number => {
                 self.end_in(era, leader, context);
                 let (log, group) = (self.seed.log.clone(), self.seed.group);

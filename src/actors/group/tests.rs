@@ -4,7 +4,7 @@ use super::caretaker::Wish;
 use super::driver::Driver;
 use super::event::{Applied, ApplyItem, Effects, Event, Fullness, Leaver, Now, Proposed, ReplyTo};
 use super::payload::PayloadKind;
-use crate::actors::liveness::{Health, PeerHealth};
+use crate::actors::liveness::{Health, PeerHealth, PeerState};
 use crate::ids::{Generation, GroupId, Incarnation, Index, NodeId, Term};
 use crate::kv::migration::{Handoff, MoveId, MoveRecord};
 use crate::kv::{Command, Condition, Expiry, NO_ROOM_LEVEL, ScriptCommand};
@@ -430,6 +430,24 @@ fn another_disk_under_a_known_name_is_let_in_as_a_learner() {
 }
 
 #[test]
+fn a_voter_whose_node_is_lost_is_no_part_of_the_majority_that_stays() {
+    for (state, is_changed) in [(PeerState::Lost, false), (PeerState::Well, true)] {
+        // To the core the friend seems alive, as it does after a sleep.
+        let mut bench = Bench::among(known());
+        let peers = [(FRIEND, PeerHealth { state, ..PeerHealth::default() })].into();
+        let health = Arc::new(Health { peers, ..Health::default() });
+        bench.handle(Event::Health { health, spread_ticks: 1 });
+        bench
+            .handle(Event::Wish(Wish { table: TableStamp::default(), replicas: vec![ME, FRIEND] }));
+        for _ in 0..20 {
+            bench.now += 50;
+            bench.handle(Event::Tick);
+        }
+        assert_eq!(!bench.memberships.is_empty(), is_changed, "{state:?}");
+    }
+}
+
+#[test]
 fn who_does_not_belong_is_let_go_when_a_majority_says_so() {
     let mut bench = Bench::among(known());
     let leaving = |node, disk, forgotten| Event::Leaving {
@@ -530,6 +548,23 @@ fn what_is_left_of_collections_goes_at_a_pace_unless_that_takes_too_long() {
     bench.now += 120_000;
     entries_in_a_second(&mut bench);
     assert_eq!(bench.litter, 0);
+}
+
+#[test]
+fn a_new_leader_reads_behind_a_tick_until_it_knows_what_is_due() {
+    for is_slow in [true, false] {
+        let mut bench = Bench { is_slow, ..Bench::new() };
+        bench.send(1, set(1));
+        let term = Term(bench.driver.status().term.0 + 1);
+        let body = MessageBody::Heartbeat { commit: Index(0), round: 0 };
+        bench.handle(Event::Peer(bench.disk, vec![Message { from: FRIEND, to: ME, term, body }]));
+        while bench.driver.status().role != Role::Leader {
+            bench.handle(Event::Tick);
+        }
+        let before = bench.applied;
+        bench.send(2, Command::Get { key: Bytes::from_static(b"k") });
+        assert_eq!((bench.reads.len(), bench.applied.0 - before.0), (1, u64::from(is_slow)));
+    }
 }
 
 #[test]

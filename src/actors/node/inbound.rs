@@ -103,10 +103,10 @@ impl NodeInbound {
     }
 
     fn pulse(&self, from: NodeId, pulse: &Pulse) {
-        let (wall, now) = (self.shared.wall(), self.shared.mono());
+        let now = self.shared.mono();
         self.shared.policies.offered(from, pulse.table, now);
         if self.shared.watch().heard(from, pulse, now) {
-            self.shared.peers.clocks.heard(from, pulse.clock, wall, now);
+            self.shared.peers.clocks.heard(from, pulse.clock, now);
         }
     }
 
@@ -255,8 +255,13 @@ impl NodeInbound {
     fn tell_left_behind(&self, peer: NodeId, hello: &Hello) {
         let Some(routing) = self.shared.routing() else { return };
         let disk = (peer, hello.incarnation);
-        let behind =
-            routing.table().groups.iter().filter(|(_, info)| info.left_behind.contains(&disk));
+        // A replica that was born again goes on under another name than that of its node's disk, which is listed.
+        let is_current =
+            routing.table().nodes.get(&peer).is_some_and(|it| it.incarnation == disk.1);
+        let behind = routing.table().groups.iter().filter(|(_, info)| {
+            let goes_on = is_current && info.recovery.is_some_and(|recovery| recovery.node == peer);
+            info.left_behind.contains(&disk) && !goes_on
+        });
         for (&group, info) in behind {
             let leader = self.shared.replica(group).and_then(|replica| replica.board.leader());
             let told = PeerMessage::LeftBehind { group, era: info.era(), leader };

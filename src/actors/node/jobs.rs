@@ -16,7 +16,7 @@ const LOYALTY: f64 = 4.0;
 const FADING: f64 = 0.988;
 /// Jobs of each kind.
 const JOBS_MAX: usize = 16;
-/// With fewer followers one secretary would carry all, and every write would stall when it vanishes.
+/// With fewer followers a secretary saves too little for the stall of writes when it vanishes.
 const FOLLOWERS_MIN: usize = 3;
 
 pub(super) type Jobs = BTreeMap<GroupId, Helper>;

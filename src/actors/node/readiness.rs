@@ -18,7 +18,7 @@ use crate::net::http::Readiness;
 use crate::raft::quorum::majority;
 use crate::shard::Table;
 use crate::time::MonoMillis;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, PoisonError};
 
@@ -54,6 +54,8 @@ struct Seen<'a> {
     table: Option<&'a Table>,
     /// The replicas here.
     replicas: BTreeMap<GroupId, State>,
+    /// Those that belong to their groups, whatever the table wishes, or may turn out to.
+    members: BTreeSet<GroupId>,
     /// Whether somebody leads the group who can be reached from here.
     is_led: &'a dyn Fn(GroupId) -> bool,
 }
@@ -92,7 +94,7 @@ impl Doorkeeper {
     fn judge_replicas(&mut self, table: &Table, seen: &Seen<'_>, readiness: &mut Readiness) {
         let mut held: BTreeMap<State, Vec<GroupId>> = BTreeMap::new();
         let mut alone = Vec::new();
-        for group in table.groups_on(seen.node) {
+        for group in &table.groups_on(seen.node).collect::<BTreeSet<_>>() | &seen.members {
             let state = seen.replicas.get(&group).copied().unwrap_or(State::Behind);
             let is_fresh = state == State::Fresh;
             let is_lost = matches!(state, State::Contradicted | State::Failed);
@@ -140,6 +142,12 @@ fn names(groups: &[GroupId]) -> String {
     named.chain(more).collect::<Vec<_>>().join(", ")
 }
 
+fn may_belong(board: &Board) -> bool {
+    let is_unread = board.disk().is_none();
+    let is_out = board.left_behind.load(Relaxed) || is_unread && board.failed.load(Relaxed);
+    !is_out && (is_unread || board.belongs.load(Relaxed))
+}
+
 fn state(board: &Board, now: MonoMillis) -> State {
     let contradicted = board.contradicted.load(Relaxed);
     if board.forgotten.load(Relaxed) || board.left_behind.load(Relaxed) {
@@ -184,6 +192,7 @@ pub(super) fn judge(
             founds,
             table,
             replicas: boards.iter().map(|(group, board)| (*group, state(board, now))).collect(),
+            members: boards.iter().filter(|it| may_belong(it.1)).map(|it| *it.0).collect(),
             is_led: &is_led,
         };
         let mut readiness = doorkeeper.lock().unwrap_or_else(PoisonError::into_inner).judge(&seen);
@@ -236,6 +245,7 @@ mod tests {
             founds: true,
             table,
             replicas: (0..).map(GroupId).zip(states).collect(),
+            members: BTreeSet::new(),
             is_led: if led { &|_| true } else { &|_| false },
         }
     }
@@ -256,6 +266,16 @@ mod tests {
         assert!(is_ready(&mut doorkeeper, &lacking));
         lacking.replicas.clear();
         assert!(!is_ready(&mut doorkeeper, &lacking), "they are not started");
+    }
+
+    #[test]
+    fn a_voter_on_its_way_out_has_to_catch_up_too() {
+        let (mut table, mut doorkeeper) = (table(), Doorkeeper::default());
+        table.groups.get_mut(&GroupId(1)).unwrap().replicas = vec![NodeId(2), NodeId(3)];
+        let mut seen = seen(5, Some(&table), [State::Fresh, State::Behind], true);
+        assert!(is_ready(&mut doorkeeper, &seen));
+        seen.members.insert(GroupId(1));
+        assert!(!is_ready(&mut doorkeeper, &seen));
     }
 
     #[test]

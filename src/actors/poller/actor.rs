@@ -9,6 +9,7 @@ use super::replicas::Replicas;
 use crate::actors::beat;
 use crate::actors::group::caretaker::Wish;
 use crate::actors::group::event::Event;
+use crate::actors::group::message::GroupMessage;
 use crate::actors::identity::Kinship;
 use crate::actors::mailbox::Undelivered;
 use crate::actors::metrics;
@@ -170,6 +171,7 @@ impl Poller {
             health: &health,
             disk_low: shared.disk.low.load(Relaxed),
             leaders: &self.replicas.leaders,
+            claimant: &|group| shared.finding.guesses.claimant(group),
             given: &self.replicas.given,
             replicas: &self.replicas.running,
             revision: self.replicas.revision,
@@ -231,6 +233,10 @@ impl Poller {
                 let request = replica.board.request();
                 let leave = PeerMessage::Leave { group, disk, forgotten, request };
                 self.say(group, aloud, connected, &leave);
+            }
+            Step::LeaveBehind(group, era) => {
+                // Full: it is told again.
+                let _ = shared.try_send(group, GroupMessage::LeftBehind(era, None));
             }
             Step::Enlist => {
                 tracing::warn!(

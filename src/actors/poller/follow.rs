@@ -53,7 +53,6 @@ pub struct Seen {
 }
 
 /// What the node knows at one moment.
-#[derive(Debug)]
 pub struct Told<'a> {
     /// The time.
     pub now: MonoMillis,
@@ -75,6 +74,8 @@ pub struct Told<'a> {
     pub disk_low: bool,
     /// Who leads each group with a replica here.
     pub leaders: &'a BTreeMap<GroupId, NodeId>,
+    /// Who says that it leads a group.
+    pub claimant: &'a dyn Fn(GroupId) -> Option<NodeId>,
     /// The leads that the leader before gave to this node.
     pub given: &'a Given,
     /// The groups with a replica here.
@@ -112,6 +113,8 @@ pub enum Step {
         /// The group's nodes alone may not be those who lead it.
         aloud: bool,
     },
+    /// Tell the replica here that its group has gone on without it, in this era.
+    LeaveBehind(GroupId, Era),
     /// Ask to be known by this disk.
     Enlist,
     /// Every group that should be here is: nothing that was lost is missing any more.
@@ -294,6 +297,7 @@ impl Follow {
         steps.extend(missing.into_iter().map(Step::Start));
         self.leaderless_since.retain(|group, _| told.replicas.contains_key(group));
         self.words.retain(|group, _| told.replicas.contains_key(group));
+        let mut all_know = true;
         for (&group, seen) in told.replicas {
             let Some(disk) = seen.disk else { continue };
             if told.leaders.contains_key(&group) {
@@ -312,9 +316,16 @@ impl Follow {
             let era = table.groups.get(&group).map_or(0, |info| info.era().number);
             let is_kept = match seen.left_behind {
                 Some(own) => !is_wanted || era < own.number,
-                // It will hear of it.
                 None => seen.belongs && seen.era.number < era,
             };
+            // Peers tell only those that were wished for, and not a voter that was on its way out.
+            let recovery = table.groups.get(&group).and_then(|info| info.recovery);
+            if let Some(recovery) = recovery.filter(|_| is_kept && seen.left_behind.is_none())
+                && recovery.node != told.node
+            {
+                steps.push(Step::LeaveBehind(group, recovery.era));
+                all_know = false;
+            }
             if is_kept || (!leaves && (seen.observer || (seen.belongs && !is_lost))) {
                 self.words.remove(&group);
                 continue;
@@ -337,7 +348,7 @@ impl Follow {
         }
         // Else something is to be looked at again though nothing changes.
         let waits = told.unsure || !self.words.is_empty() || !self.leaderless_since.is_empty();
-        self.complete = looked_at.filter(|_| all_run && !waits);
+        self.complete = looked_at.filter(|_| all_run && all_know && !waits);
     }
 
     fn ask(&mut self, told: &Told<'_>, steps: &mut Vec<Step>) {
@@ -390,7 +401,10 @@ impl Follow {
             Some(peer) => peer.disk_low,
             None => *node == told.node && told.disk_low,
         };
-        let transfers = LeaderPlan::new(table, &alive, told.leaders).transfers(told.leaders);
+        // Two nodes that knew only their own groups could each take the other for less busy, for ever.
+        let leader = |group| told.leaders.get(&group).copied().or_else(|| (told.claimant)(group));
+        let all = table.groups.keys().filter_map(|group| Some((*group, leader(*group)?)));
+        let transfers = LeaderPlan::new(table, &alive, &all.collect()).transfers(told.leaders);
         let own = transfers.into_iter().filter(|transfer| transfer.from == told.node);
         let own: Vec<_> = own.filter(|transfer| !self.kept.stays(transfer.group)).collect();
         self.settled = own.is_empty().then_some(now);

@@ -25,7 +25,7 @@ impl GroupActor {
         voters.extend(joint.filter(|node| !status.membership.voters.contains(node)));
         Some(GroupStatus {
             group: self.seed.group,
-            role: if self.seed.observer { "observer".into() } else { role },
+            role: if core.driver.is_observer() { "observer".into() } else { role },
             term: status.term,
             leader: status.leader,
             voters,

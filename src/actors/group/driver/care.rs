@@ -61,7 +61,10 @@ impl Driver {
             return;
         }
         self.care_at = MonoMillis(now.mono.0.saturating_add(CARE_MILLIS));
-        let care = self.caretaker.step(&self.raft.status(), now.mono);
+        let mut status = self.raft.status();
+        // A core that has slept takes all for alive that were so when it fell asleep.
+        status.peers.iter_mut().for_each(|peer| peer.active &= !self.neighbours.is_lost(peer.id));
+        let care = self.caretaker.step(&status, now.mono);
         self.caring = care != Care::Rest;
         if self.caring {
             self.raft.wake();

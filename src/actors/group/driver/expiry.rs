@@ -5,6 +5,8 @@
 
 use super::Driver;
 use crate::actors::group::event::{Effects, Now};
+use crate::actors::group::payload::PayloadKind;
+use crate::controls::{Control, active};
 use crate::ids::Index;
 use crate::raft::{Message, MessageBody, Role};
 use crate::time::MonoMillis;
@@ -26,7 +28,8 @@ impl Driver {
         }
         let due = self.next_due;
         let tidies = self.tidying.is_due(now.mono, self.disk.is_low());
-        let wants_entry = |time| tidies || due.is_some_and(|due| time >= due);
+        let is_needed = tidies || is_read && self.is_unsure();
+        let wants_entry = |time| is_needed || due.is_some_and(|due| time >= due);
         if self.due_entry.is_some()
             || self.lead.role != Role::Leader
             || self.passing.holds()
@@ -65,7 +68,16 @@ impl Driver {
     }
 
     fn is_overdue(&self, now: Now) -> bool {
-        self.next_due.is_some_and(|due| self.time(now).is_some_and(|time| time >= due))
+        self.is_unsure()
+            || self.next_due.is_some_and(|due| self.time(now).is_some_and(|time| time >= due))
+    }
+
+    /// Whether a key may be due of which nothing is known here: its entry is of an earlier leader, perhaps from
+    /// before a stop of hours, and not applied yet.
+    fn is_unsure(&self) -> bool {
+        self.raft.applied_index() < self.inherited
+            && self.kind == PayloadKind::Keys
+            && !active(Control::ReadBeforeFirstCommit)
     }
 
     /// Whether it waits to be applied in no hurry, while more keys may have come due.

@@ -49,7 +49,7 @@ impl Driver {
             // A write is not an observer's business, and neither is what it cannot answer soon.
             let is_here = self.lead.role == Role::Leader
                 || self.passing.is_between()
-                || (unit.work.is_read() && !is_hold && self.raft.can_observe());
+                || (unit.work.is_read() && !is_hold && self.can_observe());
             let refusal = if !is_here {
                 Some(Refusal::NotLeader(self.lead.leader.filter(|leader| *leader != self.node)))
             } else if self.stopping {

@@ -50,6 +50,7 @@ fn told<'a>(
         health: &HEALTH,
         disk_low: false,
         leaders,
+        claimant: &|_| None,
         given: &WON,
         replicas,
         secretaries: &NONE,
@@ -137,7 +138,15 @@ fn what_was_left_behind_is_kept_until_another_is_wished_for_in_its_place() {
     let mut follow = Follow::default();
     follow.learn(recovered(2, &[2]));
     let steps = follow.step(&told(0, &[], &leaders, &all(0..3, WELL)));
-    assert!(matches!(&steps[..], [Step::Adopt(_)]), "{steps:?}");
+    assert_eq!(steps[1..], [Step::LeaveBehind(GroupId(1), era)]);
+    // Not the one that is to go on, and has not begun to.
+    let replicas = all(1..2, WELL);
+    let steps = follow.step(&Told {
+        node: NodeId(2),
+        disk: Incarnation(2),
+        ..told(1, &[], &leaders, &replicas)
+    });
+    assert!(!steps.iter().any(|step| matches!(step, Step::LeaveBehind(..))), "{steps:?}");
 }
 
 #[test]
@@ -401,4 +410,31 @@ fn table_group_of(node: NodeId) -> GroupId {
     let table = table();
     let mut groups = table.groups.iter();
     *groups.find(|(_, info)| info.preferred_leader == node).expect("it leads something").0
+}
+
+#[test]
+fn the_leads_of_a_dead_node_are_dealt_by_what_all_know() {
+    let table = changed(|table| {
+        for (group, replicas) in [(1, [2, 3, 9]), (2, [1, 4, 9]), (3, [1, 3, 9])] {
+            let (replicas, preferred_leader) = (replicas.map(NodeId).into(), NodeId(9));
+            let info =
+                GroupInfo { replicas, preferred_leader, ..table.groups[&GroupId(0)].clone() };
+            table.groups.insert(GroupId(group), info);
+        }
+        table.groups.get_mut(&GroupId::CONFIG).unwrap().preferred_leader = NodeId(5);
+        table.groups.get_mut(&GroupId::CONFIG).unwrap().replicas = vec![NodeId(5)];
+    });
+    let leaders = BTreeMap::from([2, 3].map(|group| (GroupId(group), NodeId(1))));
+    let (peers, replicas) = ([2, 3, 4, 5].map(NodeId), all(2..4, WELL));
+    let transfers = |other| {
+        let mut follow = Follow::default();
+        follow.learn(table.clone());
+        let claimant = |group| (group == GroupId(1)).then_some(NodeId(other));
+        let told = |now| Told { claimant: &claimant, ..told(now, &peers, &leaders, &replicas) };
+        follow.step(&told(0));
+        let steps = follow.step(&told(WELL_MILLIS + PLACEMENT_MILLIS)).into_iter();
+        Vec::from_iter(steps.filter(|step| matches!(step, Step::Transfer(..))))
+    };
+    assert_eq!(transfers(2), [Step::Transfer(GroupId(3), NodeId(3))]);
+    assert_eq!(transfers(3), []);
 }
