@@ -45,6 +45,8 @@ struct Bench {
     litter: u64,
     /// Whether the state machine takes its time.
     is_slow: bool,
+    /// Whether the voters' clocks are known.
+    has_clocks: bool,
     /// The indexes that peers were told for their reads.
     told: Vec<Index>,
 }
@@ -83,6 +85,7 @@ impl Bench {
             applied: Index(0),
             litter: 0,
             is_slow: false,
+            has_clocks: true,
             told: Vec::new(),
         };
         while bench.driver.status().role != Role::Leader {
@@ -97,7 +100,8 @@ impl Bench {
         let mut events = vec![event];
         while let Some(event) = events.pop() {
             self.now += 1;
-            let now = Now { mono: MonoMillis(self.now), median: Some(UnixMillis(self.now)) };
+            let median = self.has_clocks.then_some(UnixMillis(self.now));
+            let now = Now { mono: MonoMillis(self.now), median };
             let mut effects = Effects::default();
             self.driver.handle(event, now, &mut effects);
             let answers = effects.answers.into_iter();
@@ -565,6 +569,17 @@ fn a_new_leader_reads_behind_a_tick_until_it_knows_what_is_due() {
         bench.send(2, Command::Get { key: Bytes::from_static(b"k") });
         assert_eq!((bench.reads.len(), bench.applied.0 - before.0), (1, u64::from(is_slow)));
     }
+}
+
+#[test]
+fn a_leader_that_has_not_heard_of_the_clocks_for_long_still_expires_keys() {
+    let mut bench = Bench::new();
+    bench.send(1, set(1));
+    bench.let_a_key_come_due();
+    let before = bench.applied;
+    bench.has_clocks = false;
+    bench.send(2, Command::Get { key: Bytes::from_static(b"k") });
+    assert_eq!((bench.reads.len(), bench.applied), (1, before.next()));
 }
 
 #[test]

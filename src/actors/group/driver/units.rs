@@ -183,9 +183,9 @@ impl Driver {
         }
     }
 
-    /// The group's time, by which keys expire; unknown while the voters' clocks are.
+    /// The group's time, by which keys expire; unknown while the voters' clocks are, unless this lead has stamped it.
     pub(super) fn time(&self, now: Now) -> Option<UnixMillis> {
-        self.clock.read(Some(now.median?), now.mono)
+        self.clock.read(now.median, now.mono)
     }
 
     /// How far that is ahead of the voters' clocks. Those who answer are told when it changes.
