@@ -271,8 +271,11 @@ impl<'a> Health<'a> {
         if others.is_empty() {
             return Some("has no other replica".into());
         }
-        let weak: Vec<(NodeId, String)> =
-            others.iter().filter_map(|one| Some((*one, self.weakness(group, *one)?))).collect();
+        // The disk may be stuck, which a group that sleeps does not show.
+        let is_slow = |one: NodeId| self.nodes.get(&one).is_some_and(|status| status.disk_slow);
+        let slower = |one| (is_slow(one) && !is_slow(node)).then(|| "is on a slow disk".to_owned());
+        let weakness = |one: &NodeId| Some((*one, self.weakness(group, *one).or(slower(*one))?));
+        let weak: Vec<(NodeId, String)> = others.iter().filter_map(weakness).collect();
         let (sound, needed) = (others.len() - weak.len(), majority(voters.len()));
         if sound < needed {
             let weak: Vec<String> =
@@ -438,6 +441,15 @@ mod tests {
             GroupStatus { group: GroupId(1), role: "failed".into(), ..GroupStatus::default() };
         assert!(problems(&failed)[0].starts_with("group 1, node 2: its replica has failed"));
         assert_eq!(can_stop(&failed), [false, true, false]);
+    }
+
+    #[test]
+    fn a_slow_disk_does_not_stand_in_for_a_quick_one() {
+        let mut said = whole();
+        status(&mut said, 3).disk_slow = true;
+        assert_eq!(can_stop(&said), [false, false, true]);
+        (1..=2).for_each(|node| status(&mut said, node).disk_slow = true);
+        assert_eq!(can_stop(&said), [true; 3]);
     }
 
     #[test]
