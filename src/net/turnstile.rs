@@ -6,6 +6,8 @@
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
+/// Who gives out messages passes again behind so many, and who takes them behind twice as many: so they keep up.
+pub(crate) const MESSAGES_MAX: usize = 64;
 /// So many pass between two turns of the other tasks.
 const AT_A_TIME: usize = 16;
 

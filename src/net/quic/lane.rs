@@ -110,7 +110,7 @@ async fn receive(
     stats: &Stats,
 ) -> Result<LaneEnd, ReadFault> {
     let protocol = |text: &str| Ok(LaneEnd::Fault(CloseReason::new(CloseCode::Protocol, text)));
-    let (mut lane, mut busy) = (None::<Lane>, Duration::ZERO);
+    let (mut lane, mut busy, mut count) = (None::<Lane>, Duration::ZERO, 0);
     while stream.fill().await? {
         let mut frames = Vec::new();
         let mut bytes = 0;
@@ -159,9 +159,9 @@ async fn receive(
             for frame in frames {
                 let began = Instant::now();
                 inbound.frames(from, lane, vec![frame]);
-                busy += began.elapsed();
-                if busy >= SLICE {
-                    busy = Duration::ZERO;
+                (busy, count) = (busy + began.elapsed(), count + 1);
+                if busy >= SLICE || count == turnstile::MESSAGES_MAX {
+                    (busy, count) = (Duration::ZERO, 0);
                     turnstile::pass().await;
                 }
             }

@@ -18,9 +18,6 @@ use bytes::Bytes;
 use std::time::Instant;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// Behind so many messages of a pipeline their listeners have a turn, so that they keep up.
-const PUBLISHED_MAX: usize = 64;
-
 impl Connection {
     pub(super) async fn run<S: AsyncRead + AsyncWrite + Unpin>(
         &mut self,
@@ -136,7 +133,7 @@ impl Connection {
             Ok(Parsed::Publish(news)) => {
                 let shared = self.caller.router.shared();
                 batch.rounds.push(Box::pin(Round::publish(&shared, news)).await);
-                if batch.rounds.len().is_multiple_of(PUBLISHED_MAX) {
+                if batch.rounds.len().is_multiple_of(turnstile::MESSAGES_MAX) {
                     Box::pin(turnstile::pass()).await;
                 }
             }

@@ -19,9 +19,6 @@ use std::io;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// Messages that a listener takes before the others of its thread have their turn.
-const BROUGHT_MAX: usize = 128;
-
 /// See the module's first lines.
 pub(super) struct Listening {
     shared: Arc<Shared>,
@@ -240,7 +237,7 @@ impl Connection {
     ) -> io::Result<()> {
         let ear = &self.caller.entry.ear;
         for taken in 0..messages {
-            if taken % BROUGHT_MAX == 0 {
+            if taken.is_multiple_of(2 * turnstile::MESSAGES_MAX) {
                 turnstile::pass().await;
             }
             let Some(heard) = ear.next() else { break };
