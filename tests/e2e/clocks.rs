@@ -120,10 +120,15 @@ fn set_right(wrong_by: i64) {
     let backup = folder.path().join("backup");
     client.command(&["RPUSH", "large", "first", &"v".repeat(2 << 20)]);
     client.command(&["EXPIRE", "large", "100"]);
-    for words in [&["backup"][..], &["restore", "--replace"]] {
+    let ctl = |words: &[&str]| {
         let done = cluster.ctl(&[words, &[backup.to_str().expect("a plain name")]].concat());
         assert!(done.status.success(), "{}", outside::text(&done));
+    };
+    ctl(&["backup"]);
+    for key in [mortal, "large"] {
+        assert_eq!(client.command(&["PERSIST", key]).integer(), 1, "{key}");
     }
+    ctl(&["restore", "--replace"]);
     for key in [mortal, "large"] {
         let left = client.command(&["TTL", key]).integer();
         assert!((60..=102).contains(&left), "{key}: {left} of 100 seconds are left");

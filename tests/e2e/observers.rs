@@ -57,7 +57,7 @@ fn write_and_read(cluster: &Nodes, observer: u16, rounds: std::ops::Range<usize>
     }
     for line in ["SET seen x", "XREAD BLOCK 300 STREAMS stream 0"] {
         let redirected = reader.line(line);
-        assert!(redirected.to_string().contains("MOVED "), "{line}: {redirected}");
+        assert!(redirected.text().starts_with("MOVED "), "{line}: {redirected}");
     }
     assert!(reader.command(&["READWRITE"]).is_ok());
     assert!(reader.command(&["GET", "seen"]).text().starts_with("MOVED "));

@@ -138,6 +138,7 @@ fn what_was_left_behind_is_kept_until_another_is_wished_for_in_its_place() {
     let mut follow = Follow::default();
     follow.learn(recovered(2, &[2]));
     let steps = follow.step(&told(0, &[], &leaders, &all(0..3, WELL)));
+    assert!(matches!(steps[0], Step::Adopt(_)), "{steps:?}");
     assert_eq!(steps[1..], [Step::LeaveBehind(GroupId(1), era)]);
     // Not the one that is to go on, and has not begun to.
     let replicas = all(1..2, WELL);
