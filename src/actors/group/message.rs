@@ -30,7 +30,7 @@ pub enum GroupMessage {
         /// What it says.
         messages: Vec<raft::Message>,
     },
-    /// A peer says that the group was recovered without this replica, and who leads it.
+    /// A peer or the table says that the group was recovered without this replica, and who leads it.
     LeftBehind(Era, Option<NodeId>),
     /// How does it stand, should it have to go on alone?
     Stand(oneshot::Sender<Option<Survivor>>),

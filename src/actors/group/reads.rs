@@ -126,7 +126,7 @@ impl Reads {
         }
     }
 
-    /// Neither the confirmed ones will be answered.
+    /// Refuses all, also those that are confirmed.
     pub(super) fn abandon(&mut self, refusal: Refusal, answers: &mut Vec<(ReplyTo, Answer)>) {
         self.refuse_all(refusal, answers);
         for (_, reads) in std::mem::take(&mut self.confirmed) {

@@ -142,6 +142,7 @@ fn names(groups: &[GroupId]) -> String {
     named.chain(more).collect::<Vec<_>>().join(", ")
 }
 
+/// Whether a replica belongs to its group, or is still being read and may.
 fn may_belong(board: &Board) -> bool {
     let is_unread = board.disk().is_none();
     let is_out = board.left_behind.load(Relaxed) || is_unread && board.failed.load(Relaxed);

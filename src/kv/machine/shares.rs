@@ -2,8 +2,9 @@
 //! or script ends halfway, for what others happen to send at the same time.
 //!
 //! Each unit of an entry has the whole limits. To keep the entry bounded, units behind a quarter of
-//! them are refused whole, and their routers send them again. Within a unit each transaction and
-//! script that is begun has the limits of rows and of effort for itself.
+//! them, or behind two scripts that were ended, are refused whole, and their routers send them
+//! again. Within a unit each transaction and script that is begun has the limits of rows and of
+//! effort for itself.
 //!
 //! Part of the replicated state machine. Must always hold: nothing of it outlives an entry.
 

@@ -77,6 +77,7 @@ impl Driver {
     fn is_unsure(&self) -> bool {
         self.raft.applied_index() < self.inherited
             && self.kind == PayloadKind::Keys
+            // The tick would hide that planted bug.
             && !active(Control::ReadBeforeFirstCommit)
     }
 
