@@ -202,6 +202,12 @@ impl GroupInfo {
     pub fn era(&self) -> Era {
         self.recovery.map_or(Era::default(), |recovery| recovery.era)
     }
+
+    /// Whether its era began with the replica of this node.
+    #[must_use]
+    pub fn was_recovered_on(&self, node: NodeId) -> bool {
+        self.recovery.is_some_and(|recovery| recovery.node == node)
+    }
 }
 
 /// Limits that apply consults; replicated, because replicas must judge alike.

@@ -123,8 +123,8 @@ impl GroupActor {
     /// written the decree, and would be lost for good if it took itself for left behind.
     fn goes_on(&self, node: NodeId, era: Era) -> bool {
         let routing = self.seed.shared.routing();
-        let known = routing.and_then(|it| it.table().groups.get(&self.seed.group)?.recovery);
-        known.is_some_and(|known| (known.node, known.era) == (node, era))
+        let info = routing.as_ref().and_then(|it| it.table().groups.get(&self.seed.group));
+        info.is_some_and(|info| info.era() == era && info.was_recovered_on(node))
     }
 
     /// Nodes that were left behind hear nothing of the group any more, but their clients ask for it.

@@ -256,11 +256,9 @@ impl NodeInbound {
         let Some(routing) = self.shared.routing() else { return };
         let disk = (peer, hello.incarnation);
         // A replica that was born again goes on under another name than that of its node's disk, which is listed.
-        let is_current =
-            routing.table().nodes.get(&peer).is_some_and(|it| it.incarnation == disk.1);
+        let is_current = Kinship::of(routing.table(), peer, disk.1) == Kinship::Peer;
         let behind = routing.table().groups.iter().filter(|(_, info)| {
-            let goes_on = is_current && info.recovery.is_some_and(|recovery| recovery.node == peer);
-            info.left_behind.contains(&disk) && !goes_on
+            info.left_behind.contains(&disk) && !(is_current && info.was_recovered_on(peer))
         });
         for (&group, info) in behind {
             let leader = self.shared.replica(group).and_then(|replica| replica.board.leader());
