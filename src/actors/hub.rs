@@ -14,6 +14,9 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use tokio::sync::mpsc;
 
+/// With more bytes of messages that are not taken, those who bring further ones let listeners catch up.
+const BEHIND_BYTES: usize = 1024 * 1024;
+
 /// By how and to what they listen.
 type Topics = BTreeMap<(Topic, Bytes), BTreeMap<u64, Arc<Ear>>>;
 
@@ -127,6 +130,11 @@ impl Hub {
                 Tally::Names(all(Topic::Pattern).map(|((_, name), _)| name.clone()).collect())
             }
         }
+    }
+
+    /// Whether listeners have much to take.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.kept.load(Relaxed) > BEHIND_BYTES
     }
 
     /// How many channels or patterns are listened to here.

@@ -2,15 +2,19 @@
 //! ports of other nodes tell this one.
 
 use crate::actors::board::Board;
-use crate::actors::peers::frames_of;
+use crate::actors::peers::{FRAME_BYTES_TARGET, frames_of};
 use crate::actors::shared::Shared;
 use crate::actors::tallies::{self, Counter};
 use crate::ids::{GroupId, Index, NodeId};
 use crate::kv::{Calls, EventClasses, Interest, News, Notices, Question};
 use crate::net::message::{PeerMessage, PortMessage, Tally};
+use crate::net::turnstile;
 use crate::shard::Table;
 use bytes::Bytes;
 use std::sync::atomic::Ordering::Relaxed;
+
+/// Short messages that come together are cut into so many frames at most.
+const FRAMES_MAX: usize = 256;
 
 /// What the state machines are to note.
 pub(super) fn interest(shared: &Shared) -> Interest {
@@ -61,7 +65,10 @@ fn tell_calls(shared: &Shared, group: GroupId, index: Index, calls: Calls) {
 
 /// Brings messages to the listeners of all nodes.
 pub(super) fn publish(shared: &Shared, news: Vec<News>) {
-    for news in frames_of(news, |one| one.channel.len() + one.payload.len() + 16) {
+    // A peer gives out a frame in one go, perhaps to thousands. But a lane has only so many places.
+    let most = news.len().div_ceil(FRAMES_MAX).max(turnstile::MESSAGES_MAX);
+    let bytes_of = |one: &News| one.channel.len() + one.payload.len() + 16;
+    for news in frames_of(news, |one| bytes_of(one).max(FRAME_BYTES_TARGET / most)) {
         let message = PeerMessage::Ports(0, PortMessage::Events(news.clone()));
         // Without room they are lost, as any message may be.
         shared.peers.control_each(shared.peers.connected(), &message);

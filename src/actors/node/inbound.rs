@@ -340,6 +340,10 @@ impl Inbound for NodeInbound {
         }
     }
 
+    fn are_listeners_behind(&self) -> bool {
+        self.shared.hub.is_behind()
+    }
+
     fn dismissed(&self, peer: NodeId) {
         if !self.shared.life.dismissed.swap(true, Relaxed) {
             tracing::error!(%peer, "a peer says that {DISMISSED}");

@@ -10,6 +10,7 @@ use super::registry::{Entry, Registry};
 use crate::actors::router::{Addresses, Router};
 use crate::actors::tallies::Counter;
 use crate::net::resp::RespVersion;
+use crate::net::turnstile;
 use socket2::TcpKeepalive;
 use std::future::Future;
 use std::io::{self, Read, Write};
@@ -119,7 +120,7 @@ impl Port {
                 continue;
             };
             let (context, router) = (self.context.clone(), router.clone());
-            tokio::task::spawn_local(async move {
+            tokio::task::spawn_local(turnstile::in_turn(Box::pin(async move {
                 let open = Open::new(context.clone(), entry.clone());
                 let version = RespVersion::Resp2;
                 let login = Login::new(
@@ -142,7 +143,7 @@ impl Port {
                     tracing::debug!(%address, "client connection ended: {error}");
                 }
                 drop(open);
-            });
+            })));
         }
     }
 }

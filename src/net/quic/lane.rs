@@ -160,9 +160,14 @@ async fn receive(
                 let began = Instant::now();
                 inbound.frames(from, lane, vec![frame]);
                 (busy, count) = (busy + began.elapsed(), count + 1);
-                if busy >= SLICE || count == turnstile::MESSAGES_MAX {
+                if (busy >= SLICE || count >= turnstile::MESSAGES_MAX)
+                    && inbound.are_listeners_behind()
+                {
                     (busy, count) = (Duration::ZERO, 0);
                     turnstile::pass().await;
+                } else if busy >= SLICE {
+                    busy = Duration::ZERO;
+                    tokio::task::yield_now().await;
                 }
             }
         }

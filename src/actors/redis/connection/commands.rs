@@ -133,7 +133,10 @@ impl Connection {
             Ok(Parsed::Publish(news)) => {
                 let shared = self.caller.router.shared();
                 batch.rounds.push(Box::pin(Round::publish(&shared, news)).await);
-                if batch.rounds.len().is_multiple_of(turnstile::MESSAGES_MAX) {
+                // Also after a few: there may be many publishers.
+                let is_due = batch.rounds.len().is_multiple_of(turnstile::MESSAGES_MAX)
+                    || turnstile::has_line();
+                if is_due && shared.hub.is_behind() {
                     Box::pin(turnstile::pass()).await;
                 }
             }

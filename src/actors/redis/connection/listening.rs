@@ -11,13 +11,15 @@ use crate::kv::parse::Resolved;
 use crate::kv::spec::Name;
 use crate::kv::{News, Reply, ReplyError, Topic};
 use crate::net::resp::RespVersion;
-use crate::net::turnstile;
 use crate::shard::bucket_of;
 use bytes::Bytes;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 use tokio::io::{AsyncRead, AsyncWrite};
+
+/// Behind so many messages others have a turn. Far more than a publisher gives out in one of its own.
+const BROUGHT_MAX: usize = 1_024;
 
 /// See the module's first lines.
 pub(super) struct Listening {
@@ -236,9 +238,9 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> io::Result<()> {
         let ear = &self.caller.entry.ear;
-        for taken in 0..messages {
-            if taken.is_multiple_of(2 * turnstile::MESSAGES_MAX) {
-                turnstile::pass().await;
+        for taken in 1..=messages {
+            if taken.is_multiple_of(BROUGHT_MAX) {
+                tokio::task::yield_now().await;
             }
             let Some(heard) = ear.next() else { break };
             if let Heard::Command(line) = heard {
