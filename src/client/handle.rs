@@ -4,13 +4,13 @@ use super::attempt::{Verdict, judge};
 use super::error::ClientError;
 use super::nodes::Nodes;
 use super::numbers::Numbers;
+use super::open::{Open, Results, frame_of, portion, receipts};
 use super::options::ClientOptions;
 use super::pace::Pace;
 use crate::codec;
 use crate::ids::TableVersion;
 use crate::kv::{Command, Reply, ReplyError};
-use crate::limits::{PIPELINE_COMMANDS_MAX, UNIT_BYTES_MAX};
-use crate::net::message::{AdminRequest, AdminResponse, Ask, TableAnswer};
+use crate::net::message::{AdminRequest, AdminResponse, TableAnswer};
 use crate::net::tls::{Identity, Role};
 use crate::time::UnixMillis;
 use bytes::Bytes;
@@ -86,45 +86,52 @@ impl Client {
             if command.first_key().is_none() && !is_function {
                 let refusal = ReplyError::err("a command without a key");
                 results[place] = Some(Err(ClientError::Rejected(refusal)));
-                continue;
+            } else if matches!(self.0.role, Role::Node(_)) {
+                let why = "a node's certificate reads and writes no keys; use a client's";
+                results[place] = Some(Err(ClientError::NotDone(why.into())));
+            } else {
+                asks.push(Open::new(place, command));
             }
-            asks.push(Open { place, ask: Ask { command, session: None }, maybe_done: false });
         }
         let mut rest = asks.into_iter();
         while rest.len() > 0 {
             let count = portion(rest.as_slice());
             let mut open = Vec::from_iter(rest.by_ref().take(count));
-            let life = UnixMillis(wall_millis().saturating_add(self.0.options.life_millis()));
-            // Whoever is dropped here is not waited for any more.
-            let mut numbered = Vec::new();
-            for one in open.iter_mut().filter(|one| one.ask.command.is_write()) {
-                let number = self.0.numbers.take(life);
-                one.ask.session = Some(number.session);
-                numbered.push(number);
-            }
-            if let Err(reason) = self.attempts(&mut open, &mut results).await {
+            let written = Vec::from_iter(open.iter().filter_map(Open::written));
+            if let Err(reason) = self.attempts(&mut open, &mut results, self.pace()).await {
                 open.into_iter()
                     .chain(&mut rest)
                     .for_each(|one| one.give_up(&reason, &mut results));
+            }
+            let mut receipts = receipts(written, &results);
+            if !receipts.is_empty() {
+                let mut unwanted = vec![None; receipts.len()];
+                // Without them the replies are forgotten later.
+                let _ = self.attempts(&mut receipts, &mut unwanted, Pace::brief()).await;
             }
         }
         results.into_iter().map(|result| result.expect("all are settled")).collect()
     }
 
     /// Sends commands until all are settled, or says why those that are left cannot be.
-    async fn attempts(
-        &self,
-        open: &mut Vec<Open>,
-        results: &mut [Option<Result<Reply, ClientError>>],
+    async fn attempts<'a>(
+        &'a self,
+        open: &mut Vec<Open<'a>>,
+        results: &mut Results,
+        mut pace: Pace,
     ) -> Result<(), String> {
-        let (nodes, mut pace) = (&self.0.nodes, self.pace());
-        let (mut avoid, mut trouble, mut frame) = (None, String::new(), frame_of(open));
+        let nodes = &self.0.nodes;
+        let life = UnixMillis(wall_millis().saturating_add(self.0.options.life_millis()));
+        for one in open.iter_mut().filter(|one| one.ask.command.is_write()) {
+            one.number = Some(self.0.numbers.take(life));
+        }
+        let (mut avoid, mut trouble) = (None, String::new());
         while !pace.left().is_zero() {
             match nodes.choose(avoid, pace.left()).await {
                 Err(unreached) if unreached.is_final => return Err(unreached.reason),
                 Err(unreached) => trouble = unreached.reason,
                 Ok(node) => {
-                    let answer = nodes.request(node, frame.clone(), pace.patience()).await;
+                    let answer = nodes.request(node, frame_of(open), pace.patience()).await;
                     let verdicts = judge(answer.inspect_err(|it| pace.failed(it)), open.len());
                     let verdicts = verdicts.unwrap_or_else(|all| vec![all; open.len()]);
                     let (before, mut verdicts) = (open.len(), verdicts.into_iter());
@@ -156,7 +163,6 @@ impl Client {
                         return Ok(());
                     }
                     if open.len() < before {
-                        frame = frame_of(open);
                         pace.got_on();
                     }
                 }
@@ -176,7 +182,7 @@ impl Client {
         self.0.role
     }
 
-    /// A version of the config table, the newest for `None`. Needs the role of an admin.
+    /// A version of the config table, the newest for `None`.
     ///
     /// # Errors
     /// [`ClientError::Unanswered`] when no node can tell.
@@ -229,44 +235,9 @@ impl Client {
     }
 }
 
-/// A command that is not settled yet.
-struct Open {
-    /// Among those that came with it.
-    place: usize,
-    ask: Ask,
-    /// An attempt may have had an effect.
-    maybe_done: bool,
-}
-
-impl Open {
-    fn give_up(&self, reason: &str, results: &mut [Option<Result<Reply, ClientError>>]) {
-        let reason = reason.to_owned();
-        results[self.place] = Some(Err(if self.maybe_done && self.ask.command.is_write() {
-            ClientError::OutcomeUnknown(reason)
-        } else {
-            ClientError::NotDone(reason)
-        }));
-    }
-}
-
-/// How many of these a node takes at once; the first in any case.
-fn portion(open: &[Open]) -> usize {
-    let mut bytes = 0;
-    let fitting = open.iter().take(PIPELINE_COMMANDS_MAX).take_while(|one| {
-        bytes += one.ask.bytes();
-        bytes <= UNIT_BYTES_MAX
-    });
-    fitting.count().max(1)
-}
-
 /// A node that is well says nothing either while a group has no leader.
 fn late(timeout: Duration, trouble: &str) -> String {
     format!("not within {} s: {trouble}; is a majority of the nodes up?", timeout.as_secs_f32())
-}
-
-fn frame_of(open: &[Open]) -> Bytes {
-    let asks = open.iter().map(|one| one.ask.clone()).collect();
-    codec::encode(&AdminRequest::Execute(asks)).into()
 }
 
 fn wall_millis() -> u64 {

@@ -12,7 +12,8 @@
 //! ```
 //!
 //! What may be done and what was not done are never mixed up: [`ClientError::NotDone`] says that a command
-//! certainly had no effect, [`ClientError::OutcomeUnknown`] that it may have had one.
+//! certainly had no effect, [`ClientError::OutcomeUnknown`] that it may have had one. Messages are no writes:
+//! what a script publishes may be heard once for each attempt.
 //!
 //! ```no_run
 //! use eraft::client::{Client, ClientOptions};
@@ -44,6 +45,7 @@ mod handle;
 mod keys;
 mod nodes;
 mod numbers;
+mod open;
 mod options;
 mod pace;
 mod scan;

@@ -26,8 +26,8 @@ struct State {
 #[derive(Debug)]
 pub(super) struct Numbered<'a> {
     numbers: &'a Numbers,
-    /// The same in every retry.
-    pub(super) session: SessionRef,
+    sequence: u64,
+    expires: UnixMillis,
 }
 
 impl Numbers {
@@ -42,19 +42,24 @@ impl Numbers {
         let sequence = state.next;
         state.next += 1;
         state.unanswered.insert(sequence);
-        let lowest_unanswered = *state.unanswered.first().expect("one was just put in");
-        let client = self.client;
-        Numbered {
-            numbers: self,
-            session: SessionRef { client, sequence, lowest_unanswered, expires },
-        }
+        Numbered { numbers: self, sequence, expires }
+    }
+}
+
+impl Numbered<'_> {
+    /// Its name, which is the same in every retry, and what may be forgotten by now.
+    pub(super) fn session(&self) -> SessionRef {
+        let Self { numbers, sequence, expires } = *self;
+        let state = numbers.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let lowest_unanswered = *state.unanswered.first().expect("this one is among them");
+        SessionRef { client: numbers.client, sequence, lowest_unanswered, expires }
     }
 }
 
 impl Drop for Numbered<'_> {
     fn drop(&mut self) {
         let mut state = self.numbers.state.lock().unwrap_or_else(PoisonError::into_inner);
-        assert!(state.unanswered.remove(&self.session.sequence), "a number is given once");
+        assert!(state.unanswered.remove(&self.sequence), "a number is given once");
     }
 }
 
@@ -67,14 +72,15 @@ mod tests {
         let numbers = Numbers::new(7);
         let take = || numbers.take(UnixMillis(1));
         let (first, second) = (take(), take());
-        assert_eq!((first.session.sequence, first.session.lowest_unanswered), (1, 1));
-        assert_eq!((second.session.sequence, second.session.lowest_unanswered), (2, 1));
+        assert_eq!((first.session().sequence, first.session().lowest_unanswered), (1, 1));
+        assert_eq!((second.session().sequence, second.session().lowest_unanswered), (2, 1));
         drop(second);
         let third = take();
-        assert_eq!((third.session.sequence, third.session.lowest_unanswered), (3, 1));
+        assert_eq!((third.session().sequence, third.session().lowest_unanswered), (3, 1));
         drop(first);
         let fourth = take();
-        assert_eq!((fourth.session.sequence, fourth.session.lowest_unanswered), (4, 3));
-        assert_eq!(fourth.session.client, 7);
+        assert_eq!((fourth.session().sequence, fourth.session().lowest_unanswered), (4, 3));
+        assert_eq!(fourth.session().client, 7);
+        assert_eq!(third.session().lowest_unanswered, 3, "a retry makes room for itself");
     }
 }

@@ -24,6 +24,11 @@ impl Pace {
         Self { deadline: Instant::now() + timeout.min(LONGEST), patience: PATIENCE, pause: PAUSE.0 }
     }
 
+    /// Of one that is worth no more than the time of a first attempt.
+    pub(super) fn brief() -> Self {
+        Self::new(PATIENCE)
+    }
+
     /// What is left of the call's time.
     pub(super) fn left(&self) -> Duration {
         self.deadline.saturating_duration_since(Instant::now())

@@ -1,9 +1,9 @@
 //! All keys of a cluster, page by page.
 //!
 //! The config table says which group owns which range of buckets; each range is read from its group, in
-//! order. Who may not read the table asks the first group for everything: nodes send a page on to
-//! where its first bucket is, and a page ends where the group does. A key that is there during the
-//! whole scan is found at least once.
+//! order. A client's certificate needs no table for it, and asks the first group for everything: nodes
+//! send a page on to where its first bucket is, and a page ends where the group does. A key that is
+//! there during the whole scan is found at least once.
 
 use super::error::ClientError;
 use super::handle::Client;

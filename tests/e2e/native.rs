@@ -1,26 +1,28 @@
-//! The native client, with more than one request can carry.
+//! The native client, with more than one request can carry, and beside a group that is away.
 
 use std::time::Duration;
 
 use bytes::Bytes;
-use eraft::client::{Client, ClientOptions};
-use eraft::kv::{Command, Reply};
+use eraft::client::{Client, ClientError, ClientOptions};
+use eraft::kv::{Command, Reply, Words};
 use eraft::net::tls::{Identity, Role};
 use tokio::task::JoinSet;
+use tokio::time::timeout;
 
 use crate::cluster::Cluster;
-use crate::nodes::Nodes;
+use crate::gate;
+use crate::nodes::{NODES, Nodes};
 
-async fn connect(nodes: &Nodes, timeout: Duration) -> Client {
+async fn connect(nodes: &Nodes, node: u16, timeout: Duration) -> Client {
     let identity = Identity::load(&nodes.folder.join("certs"), Role::Client).expect("a client's");
     let options = ClientOptions { timeout, ..ClientOptions::default() };
-    Client::connect([nodes.plain(1)], &identity, options).await.expect("it connects")
+    Client::connect([nodes.plain(node)], &identity, options).await.expect("it connects")
 }
 
 #[tokio::test]
 async fn any_number_of_commands_go_together() {
     let cluster = Cluster::shared();
-    let client = connect(&cluster, Duration::from_secs(60)).await;
+    let client = connect(&cluster, 1, Duration::from_secs(60)).await;
     let keys = Vec::from_iter((0..2_500).map(|number| Bytes::from(format!("native:{number}"))));
     let adds = keys.iter().zip(0..).map(|(key, by)| Command::IncrBy { key: key.clone(), by });
     let added = client.execute_all(adds.collect()).await;
@@ -34,8 +36,8 @@ async fn any_number_of_commands_go_together() {
 #[tokio::test]
 async fn large_values_are_written_side_by_side_and_read_together() {
     let cluster = Cluster::start();
-    let client = connect(&cluster, Duration::from_secs(60)).await;
-    let keys = Vec::from_iter((0..20).map(|number| Bytes::from(format!("large:{number}"))));
+    let client = connect(&cluster, 1, Duration::from_secs(60)).await;
+    let keys = Vec::from_iter((0..20).map(|number| Bytes::from(format!("{{large}}:{number}"))));
     let value = Bytes::from(vec![7; 7 << 20]);
     let mut writing = JoinSet::new();
     for key in &keys {
@@ -47,4 +49,45 @@ async fn large_values_are_written_side_by_side_and_read_together() {
     for got in client.execute_all(gets.collect()).await {
         assert!(got.expect("it is read") == Reply::Bulk(value.clone()));
     }
+    // A group keeps fewer replies than these, and takes no writes while it has no room for more.
+    let client = connect(&cluster, 1, Duration::from_secs(30)).await;
+    let takes = keys.iter().map(|key| Command::GetDel { key: key.clone() });
+    for got in client.execute_all(takes.collect()).await {
+        assert!(got.expect("it is taken") == Reply::Bulk(value.clone()));
+    }
+    let other = connect(&cluster, 2, Duration::from_secs(10)).await;
+    assert_eq!(other.put(keys[0].clone(), "small").await, Ok(()));
+}
+
+#[tokio::test]
+async fn draws_are_by_chance() {
+    let cluster = Cluster::shared();
+    let client = connect(&cluster, 1, Duration::from_secs(60)).await;
+    let words = |line: &str| {
+        let words = line.split(' ').map(|word| Bytes::from(word.to_owned()));
+        Command::Words(Words::new(words.collect()).expect("a command"))
+    };
+    assert_eq!(client.execute(words("SADD native:lots a b c d")).await, Ok(Reply::Integer(4)));
+    let drawn = client.execute_all(vec![words("SRANDMEMBER native:lots"); 50]).await;
+    assert!(drawn.iter().all(Result::is_ok) && drawn.iter().any(|one| *one != drawn[0]));
+}
+
+#[tokio::test]
+async fn a_group_that_is_away_keeps_back_nothing_of_the_others() {
+    let cluster = Cluster::start_with(gate::little(), &["--replication", "1"]);
+    cluster.wait_until_whole(Duration::from_secs(30));
+    let led = (1..=NODES).filter_map(|node| Some((node, Bytes::from(cluster.key_led_by(node)?))));
+    let [(here, key), (there, lost)] = &Vec::from_iter(led)[..] else { panic!("two groups") };
+    cluster.kill(*there);
+    let client = connect(&cluster, *here, Duration::from_secs(6)).await;
+    // More than a connection has streams; each would be held for longer than its caller waits.
+    let mut given_up = JoinSet::new();
+    for (client, lost) in std::iter::repeat_n((client.clone(), lost.clone()), 200) {
+        given_up.spawn(async move { timeout(Duration::from_millis(500), client.get(lost)).await });
+    }
+    given_up.join_all().await;
+    let both =
+        vec![Command::IncrBy { key: key.clone(), by: 1 }, Command::Get { key: lost.clone() }];
+    let both = client.execute_all(both).await;
+    assert!(matches!(both[..], [Ok(Reply::Integer(1)), Err(ClientError::NotDone(_))]), "{both:?}");
 }

@@ -56,6 +56,10 @@ impl Admin {
                 "the question cannot be read ({error}); is eraftctl of another version?"
             )),
             Ok(request) => match roles::author(&from, &request) {
+                Ok(author) if matches!(request, AdminRequest::Execute(_)) => tokio::select! {
+                    response = self.respond(request, author) => response,
+                    () = respond.unwanted() => return,
+                },
                 Ok(author) => self.respond(request, author).await,
                 Err(why) => AdminResponse::Failed(why.into()),
             },
@@ -273,7 +277,7 @@ pub(super) async fn serve_routed(
     router: Router,
     shared: Arc<Shared>,
 ) {
-    while let Some((request, author, reply)) = questions.recv().await {
+    while let Some((request, author, mut reply)) = questions.recv().await {
         let (router, shared) = (router.clone(), shared.clone());
         tokio::task::spawn_local(async move {
             let response = match *request {
@@ -281,7 +285,7 @@ pub(super) async fn serve_routed(
                 AdminRequest::Recover { group, token } => {
                     recover(&shared, &router, group, token).await
                 }
-                AdminRequest::Execute(asks) => execute(&router, asks).await,
+                AdminRequest::Execute(asks) => execute(&router, asks, reply.closed()).await,
                 AdminRequest::Change(command) => {
                     let request = ConfigRequest { by: author, command };
                     said(config::change(&router, &request).await)

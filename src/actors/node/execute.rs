@@ -7,27 +7,47 @@
 //! as was meant.
 
 use crate::actors::rounds::Round;
-use crate::actors::router::{Mode, Router, Target};
+use crate::actors::router::{Mode, Recall, Router, Target};
 use crate::kv::{News, Reply, ReplyError, refused_by_time};
 use crate::limits;
 use crate::net::message::{AdminResponse, Ask, Outcome, Refusal, Work};
 use crate::time::UnixMillis;
 use std::collections::BTreeMap;
+use std::pin::pin;
+use std::time::Duration;
 
 /// Up to this feature level, clients see to it themselves that the cluster knows their commands.
 const CHECKED_BY_CLIENTS: u32 = 6;
 /// A frame, but for the wrapping of all outcomes.
 const REPLIES_BYTES_MAX: usize = limits::FRAME_BYTES_MAX - 64 * limits::PIPELINE_COMMANDS_MAX;
+/// What is settled waits so long for the rest: less than a client does, which asks again for that alone. So a
+/// group that is away does not keep back what the others have done.
+const PATIENCE: Duration = Duration::from_millis(1_500);
 
-/// Answers with an outcome for each.
-pub(super) async fn execute(router: &Router, asks: Vec<Ask>) -> AdminResponse {
+/// Answers with an outcome for each. Once the asker is `gone`, nothing is sent again.
+pub(super) async fn execute(
+    router: &Router,
+    asks: Vec<Ask>,
+    gone: impl Future<Output = ()>,
+) -> AdminResponse {
+    let recall = Recall::default();
+    let mut answer = pin!(answer(router, asks, &recall));
+    tokio::select! {
+        answer = &mut answer => return answer,
+        () = gone => recall.pull(),
+    }
+    // What a script has published is sent all the same.
+    answer.await
+}
+
+async fn answer(router: &Router, asks: Vec<Ask>, recall: &Recall) -> AdminResponse {
     if asks.len() > limits::PIPELINE_COMMANDS_MAX {
         return AdminResponse::Failed("too many commands at once".into());
     }
     let mut outcomes = vec![Outcome::Unknown; asks.len()];
     let (mut units, mut places): (Vec<(Target, Work)>, Vec<Vec<usize>>) = Default::default();
     let mut reading = BTreeMap::new();
-    for (place, ask) in asks.into_iter().enumerate() {
+    for (place, mut ask) in asks.into_iter().enumerate() {
         let Some(bucket) = ask.command.bucket() else {
             return AdminResponse::Failed("a command without a key".into());
         };
@@ -37,6 +57,8 @@ pub(super) async fn execute(router: &Router, asks: Vec<Ask>) -> AdminResponse {
             let text = "the cluster does not have this command before `eraftctl upgrade`";
             return AdminResponse::Failed(text.into());
         }
+        // Without the system's chance there would be no connection.
+        ask.command.draw(&mut || getrandom::u64().unwrap_or_default());
         let group = router.group_of(bucket).filter(|_| !ask.command.is_write());
         let unit = group.map_or(units.len(), |group| *reading.entry(group).or_insert(units.len()));
         if let Some((_, Work::Keys(reads))) = units.get_mut(unit) {
@@ -47,7 +69,7 @@ pub(super) async fn execute(router: &Router, asks: Vec<Ask>) -> AdminResponse {
             places.push(vec![place]);
         }
     }
-    for (outcome, places) in carry_out(router, units).await.into_iter().zip(places) {
+    for (outcome, places) in carry_out(router, units, recall).await.into_iter().zip(places) {
         for (outcome, place) in apart(outcome, places.len()).into_iter().zip(places) {
             outcomes[place] = outcome;
         }
@@ -56,8 +78,8 @@ pub(super) async fn execute(router: &Router, asks: Vec<Ask>) -> AdminResponse {
     AdminResponse::Executed(outcomes)
 }
 
-async fn carry_out(router: &Router, units: Vec<(Target, Work)>) -> Vec<Outcome> {
-    let mut outcomes = submit(router, units.clone()).await;
+async fn carry_out(router: &Router, units: Vec<(Target, Work)>, recall: &Recall) -> Vec<Outcome> {
+    let mut outcomes = submit(router, units.clone(), recall).await;
     let clock = router.clock();
     let (places, again): (Vec<usize>, Vec<_>) = units
         .into_iter()
@@ -67,7 +89,7 @@ async fn carry_out(router: &Router, units: Vec<(Target, Work)>) -> Vec<Outcome> 
         })
         .unzip();
     if !again.is_empty() {
-        for (place, outcome) in places.into_iter().zip(submit(router, again).await) {
+        for (place, outcome) in places.into_iter().zip(submit(router, again, recall).await) {
             outcomes[place] = outcome;
         }
     }
@@ -100,8 +122,15 @@ fn fit(outcomes: &mut [Outcome]) {
     }
 }
 
-async fn submit(router: &Router, units: Vec<(Target, Work)>) -> Vec<Outcome> {
-    let settled = router.submit(units, Mode::Cluster).await;
+async fn submit(router: &Router, units: Vec<(Target, Work)>, recall: &Recall) -> Vec<Outcome> {
+    let mut ticket = router.submit(units, Mode::Cluster);
+    ticket.heed(recall.clone());
+    let settled = loop {
+        let all = tokio::time::timeout(PATIENCE, &mut ticket).await;
+        if let Some(settled) = all.ok().or_else(|| ticket.so_far(is_final)) {
+            break settled;
+        }
+    };
     let mut news = Vec::new();
     let mut shown = |outcome| match outcome {
         Outcome::Done(replies) => {
@@ -112,6 +141,12 @@ async fn submit(router: &Router, units: Vec<(Target, Work)>) -> Vec<Outcome> {
     let outcomes = settled.into_iter().map(|one| shown(one.outcome)).collect();
     Round::send(&router.shared(), news);
     outcomes
+}
+
+/// Whether the client will not send it again.
+fn is_final(outcome: &Outcome) -> bool {
+    let Outcome::Done(replies) = outcome else { return false };
+    !matches!(replies.first(), Some(Reply::Error(error)) if error.code == "TRYAGAIN")
 }
 
 /// Takes out what a script has published. Clients of all releases take an error for the group's

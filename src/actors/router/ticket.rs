@@ -112,6 +112,16 @@ impl Ticket {
     pub fn heed(&self, recall: Recall) {
         self.0.borrow_mut().recall = Some(recall);
     }
+
+    /// Ends the wait if any unit is settled so by now. Those that are not settled are recalled, and what becomes of
+    /// them is unknown.
+    pub fn so_far(&self, counts: impl Fn(&Outcome) -> bool) -> Option<SmallVec<[Settled; 1]>> {
+        let state = &mut *self.0.borrow_mut();
+        state.settled.iter().flatten().find(|one| counts(&one.outcome))?;
+        state.recall.insert(Recall::default()).pull();
+        let known = |one: &mut Option<_>| one.take().unwrap_or_else(|| Outcome::Unknown.into());
+        Some(state.settled.iter_mut().map(known).collect())
+    }
 }
 
 impl Promise {

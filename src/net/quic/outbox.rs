@@ -106,6 +106,18 @@ impl Outbox {
         forgotten
     }
 
+    /// Ends when it is closed.
+    pub(crate) async fn closed(&self) {
+        loop {
+            // `notify_waiters` reaches it from the moment that it is made.
+            let changed = self.drained.notified();
+            if self.state().phase == Phase::Closed {
+                return;
+            }
+            changed.await;
+        }
+    }
+
     /// Takes no more frames; the writer ends when it has written those that wait.
     pub(crate) fn finish(&self) {
         let mut state = self.state();

@@ -84,8 +84,14 @@ async fn request(
     let (respond, outbox) = Responder::new();
     let answer = ClosedOnDrop(outbox);
     common.inbound.request(from, frame, respond);
-    if write_frames(&mut send, &answer.0, None).await.is_ok() {
-        let _ = send.finish();
+    // An asker that has given up needs its stream for others, long before a group without a majority answers.
+    let stopped = send.stopped();
+    tokio::select! {
+        biased;
+        written = write_frames(&mut send, &answer.0, None) => {
+            let _ = written.map(|()| send.finish());
+        }
+        _ = stopped => {}
     }
     Ok(())
 }

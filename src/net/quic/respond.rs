@@ -44,6 +44,11 @@ impl Responder {
         self.outbox.push_wait(frame.into()).await
     }
 
+    /// Ends when the asker has gone, or has given up.
+    pub async fn unwanted(&self) {
+        self.outbox.closed().await;
+    }
+
     /// Queues the last frame and ends the answer.
     ///
     /// # Errors
