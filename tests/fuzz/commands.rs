@@ -3,9 +3,11 @@
 
 use crate::mutate::{Chance, damage};
 use bytes::Bytes;
+use eraft::codec::{decode, encode};
 use eraft::ids::{Bucket, GroupId};
 use eraft::kv::parse::{Parsed, parse, resolve};
 use eraft::kv::{Command, EntryBuilder, Genesis, Machine, Reply, SessionLimits};
+use eraft::limits::BUCKETS;
 use eraft::rdb::sealed;
 use eraft::rows::{RowGeneration, Rows};
 use eraft::shard::{LEVEL_NEWEST, bucket_of};
@@ -74,16 +76,20 @@ fn command(line: &str, last: &[u8], mut change: impl FnMut(&mut Vec<u8>)) -> Opt
     }
 }
 
-pub(crate) fn commands(chance: &mut Chance) {
+fn machine(rows: &mut Memory, buckets: Vec<Bucket>) -> Machine {
     let genesis = Genesis {
         hash_key: [1; 16],
-        buckets: vec![Bucket(0), bucket_of(b"k")],
+        buckets,
         time: UnixMillis(0),
         value_bytes_max: 1 << 20,
         sessions: SessionLimits { sessions: 1, replies: 1, bytes: 1 },
     };
+    Machine::create(GroupId(1), RowGeneration(1), rows, &genesis)
+}
+
+pub(crate) fn commands(chance: &mut Chance) {
     let (mut rows, mut last, mut is_whole) = (Memory::default(), Bytes::new(), true);
-    let mut machine = Machine::create(GroupId(1), RowGeneration(1), &mut rows, &genesis);
+    let mut machine = machine(&mut rows, vec![Bucket(0), bucket_of(b"k")]);
     for (time, line) in (1..).zip(LINES) {
         let change = |word: &mut Vec<u8>| {
             if chance.below(if word.len() > 12 { 3 } else { 40 }) == 0 {
@@ -100,5 +106,50 @@ pub(crate) fn commands(chance: &mut Chance) {
             Reply::Error(error) => assert!(!is_whole, "{line}: {error}"),
             _ => {}
         }
+    }
+}
+
+/// Those that native clients make of fields, without the parser's checks.
+const BUILT: [&str; 16] = [
+    "SET,k,12,PX,500",
+    "SETRANGE,k,3,abc",
+    "GETRANGE,k,1,-1",
+    "INCRBYFLOAT,n,1.5",
+    "GETEX,k,PXAT,9",
+    "PEXPIRE,k,7,GT",
+    "COPY,{k}a,{k}b",
+    "ZADD,z,1,a",
+    "XADD,s,MAXLEN,2,*,f,v",
+    "EVAL,return redis.call('dbsize'),1,k",
+    "EVAL,return redis.call('randomkey'),1,k",
+    "EVAL,return redis.call('scan'; 0),1,k",
+    "EVAL,return redis.call('keys'; '*'),1,k",
+    "EVAL,return redis.call('move'; KEYS[1]; 1),1,k",
+    "EVAL,return redis.call('set'; KEYS[1]; 1),1,k",
+    "EVAL,return redis.call('flushdb'),1,k",
+];
+
+/// Whatever a node can decode may get into the log.
+pub(crate) fn built(chance: &mut Chance) {
+    let mut rows = Memory::default();
+    let mut machine = machine(&mut rows, (0..BUCKETS).map(Bucket).collect());
+    for time in 1..200 {
+        let commas = |word: &mut Vec<u8>| {
+            word.iter_mut().filter(|it| **it == b';').for_each(|it| *it = b',')
+        };
+        let mut command =
+            command(BUILT[chance.below(BUILT.len())], b"", commas).expect("it is one");
+        if let Command::Eval(eval) = &mut command {
+            eval.database = chance.below(32) as u8;
+        }
+        let mut bytes = encode(&command);
+        if chance.below(4) > 0 {
+            damage(chance, &mut bytes);
+        }
+        let Ok(command) = decode::<Command>(&bytes) else { continue };
+        let mut entry = EntryBuilder::new(UnixMillis(time)).of_level(LEVEL_NEWEST);
+        entry.push(&command, None);
+        let replies = machine.apply(&mut rows, machine.applied().next(), &entry.finish());
+        replies.expect("no command stops a replica");
     }
 }

@@ -86,6 +86,11 @@ fn commands_are_answered() {
 }
 
 #[test]
+fn commands_of_native_clients_are_answered() {
+    fuzz(30, commands::built);
+}
+
+#[test]
 fn rules_of_users_are_taken_or_refused() {
     fuzz(1, users::users);
 }

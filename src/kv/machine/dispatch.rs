@@ -68,7 +68,9 @@ impl Machine {
             Command::Whole { what: ClusterWide::FlushDatabase, database, .. } => {
                 self.check_whole()?;
                 let sizes = self.db_sizes();
-                let here = sizes[usize::from(*database)];
+                // A native client may name any.
+                let unknown = || ReplyError::err("DB index is out of range");
+                let here = *sizes.get(usize::from(*database)).ok_or_else(unknown)?;
                 if here < sizes.iter().sum() && here > FLUSHED_MAX {
                     let text = format!(
                         "the database has more than {FLUSHED_MAX} keys: send FLUSHDB by itself, outside \
