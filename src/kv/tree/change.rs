@@ -4,7 +4,7 @@ use super::page::{
     BEGIN, Cut, INNER, LEAF, Page, Piece, cell, cells, has_halves, has_several, pieces, put_child,
     search_cost,
 };
-use super::search::{Seek, child_at, child_of, place};
+use super::search::{Seek, child_at, child_before, child_of, place};
 use super::{LONE_BYTES_MAX, NODE_BYTES_MAX, NODE_BYTES_MIN, Nodes, Tree, Trunk};
 use crate::controls::{Control, active};
 use crate::effort::Cost;
@@ -150,7 +150,9 @@ impl Work<'_, '_> {
         }
         let found = match seek {
             Seek::Key(key) => child_of(page, key).map(|cell| (cell, seek)),
-            Seek::Rank(rank) => child_at(page, rank).map(|(cell, rank)| (cell, Seek::Rank(rank))),
+            Seek::Rank(rank) => {
+                child_at(page, rank, count).map(|(cell, rank)| (cell, Seek::Rank(rank)))
+            }
         };
         let (cell, seek) = found.ok_or(DamagedRow("collections"))?;
         let (place, number, held) = (cell.start..cell.end, cell.number, cell.count);
@@ -284,7 +286,7 @@ impl Work<'_, '_> {
     ) -> Result<bool, Fault> {
         let own = cell(page, start).ok_or(DamagedRow("collections"))?;
         let behind = cell(page, own.end);
-        let before = || cells(page, BEGIN).find(|cell| cell.end == start);
+        let before = || child_before(page, start);
         let Some(other) = behind.or_else(before) else { return Ok(false) };
         let beside = self.trunk.take(self.nodes, other.number)?;
         if below.len() + beside.len() > NODE_BYTES_MAX {

@@ -71,6 +71,10 @@ impl Page {
             bytes.resize(after.max(before), 0);
             bytes.copy_within(place.end..before, place.start + written);
             bytes.truncate(after);
+            // Caches count a node by its length.
+            if bytes.capacity() > 2 * (after + QUEUED_BYTES_MAX) {
+                bytes.shrink_to_fit();
+            }
         }
         let mut at = place.start;
         for part in parts {

@@ -118,8 +118,40 @@ pub(super) fn counted_child_of<'a>(page: &'a [u8], key: &[u8]) -> Option<(Cell<'
     Some((found, before))
 }
 
-/// The child in which a place is, and which place it is there.
-pub(super) fn child_at(page: &[u8], rank: u64) -> Option<(Cell<'_>, u64)> {
+/// Whether the children have no keys, as in a list. In other trees only the first may have none.
+fn is_keyless(page: &[u8]) -> bool {
+    cells(page, BEGIN).nth(1).is_some_and(|second| second.key.is_empty())
+}
+
+/// The child that ends there, of those without keys: two varints, and the length of the key.
+fn keyless_before(page: &[u8], end: usize) -> Option<Cell<'_>> {
+    let varint_before = |end: usize| {
+        Some(page.get(..end.checked_sub(1)?)?.iter().rposition(|byte| *byte < 128)? + 1)
+    };
+    cell(page, varint_before(varint_before(end - 1)?)?)
+}
+
+/// The child before the one that begins there.
+pub(super) fn child_before(page: &[u8], start: usize) -> Option<Cell<'_>> {
+    if is_keyless(page) {
+        return keyless_before(page, start);
+    }
+    cells(page, BEGIN).find(|cell| cell.end == start)
+}
+
+/// The child in which a place among so many is, and which place it is there.
+pub(super) fn child_at(page: &[u8], rank: u64, count: u64) -> Option<(Cell<'_>, u64)> {
+    // Queues are used at both ends, and a node of a list has hundreds of children.
+    if rank > count / 2 && is_keyless(page) {
+        let (mut end, mut before) = (page.len(), count);
+        loop {
+            let cell = keyless_before(page, end)?;
+            (end, before) = (cell.start, before.checked_sub(cell.count)?);
+            if rank >= before {
+                return Some((cell, rank - before));
+            }
+        }
+    }
     let mut before = 0;
     cells(page, BEGIN).find_map(|cell| {
         let found = (cell, rank - before);
@@ -187,6 +219,28 @@ mod tests {
                 let (counted, passed) = counted_child_of(&page, key).unwrap();
                 prop_assert_eq!((counted.start, passed), (all[at].start, before));
                 prop_assert_eq!(child_of(&page, key).unwrap().start, counted.start);
+            }
+        }
+
+        #[test]
+        fn the_children_of_a_list_are_found_from_either_end(
+            children in prop::collection::vec((0_u32..64, 40_u32..64), 1..40),
+        ) {
+            let mut page = vec![INNER];
+            for (number, count) in &children {
+                put_child(1 << number, u64::MAX >> count, &[], &mut page);
+            }
+            let all: Vec<_> = cells(&page, BEGIN).collect();
+            let (count, mut before) = (all.iter().map(|cell| cell.count).sum(), 0);
+            for cell in &all {
+                let behind = u64::from(cell.end == page.len());
+                for place in [0, cell.count - 1 + behind] {
+                    let (found, there) = child_at(&page, before + place, count).unwrap();
+                    prop_assert_eq!((found.start, there), (cell.start, place));
+                }
+                let end = child_before(&page, cell.start).map(|other| other.end);
+                prop_assert_eq!(end, (before > 0).then_some(cell.start));
+                before += cell.count;
             }
         }
     }
