@@ -45,6 +45,9 @@ impl Machine {
         let find = if get { Self::find_text } else { Self::find };
         let mut slot = find(self, rows, key)?;
         let before = slot.live.take();
+        if get {
+            self.notes.looked(key, before.is_some());
+        }
         let met = match condition {
             Condition::Always => true,
             Condition::IfAbsent => before.is_none(),
@@ -61,7 +64,11 @@ impl Machine {
             self.put(rows, slot, life, value);
             self.notes.changed(Class::String, "set", key);
             if given != Life::Endless {
-                self.notes.event(Class::Generic, given.event(), key);
+                self.notes.event(Class::Generic, "expire", key);
+            }
+            // Unlike EXPIRE, Redis' SET keeps what is due already until it expires.
+            if given == Life::Over {
+                self.notes.expired(key);
             }
         }
         Ok(match (get, met) {
@@ -115,6 +122,7 @@ impl Machine {
     pub(super) fn get_del(&mut self, rows: &mut impl Rows, key: &Bytes) -> Answer {
         let mut slot = self.find_text(rows, key)?;
         let before = slot.live.take();
+        self.notes.looked(key, before.is_some());
         self.budget.check_reply(before.as_ref().map_or(0, |held| held.value.len()))?;
         self.remove(rows, slot);
         if before.is_some() {
@@ -135,6 +143,7 @@ impl Machine {
             GetExpiry::Keep => None,
         };
         let mut slot = self.find_text(rows, key)?;
+        self.notes.looked(key, slot.live.is_some());
         let Some(held) = slot.live.take() else { return Ok(Reply::Nil) };
         self.budget.check_reply(held.value.len())?;
         if let Some(life) = given.filter(|life| *life != Life::of(&held)) {

@@ -1,6 +1,6 @@
 //! What a machine notes. Which event each command has, a real Redis says (`tests/e2e/key_events.rs`).
 
-use super::{Replica, b, get, set, set_for, words};
+use super::{Replica, b, get, parsed, set, set_for, words};
 use crate::kv::{Command, EventClasses, Interest, Notices, Words};
 
 fn listening() -> Replica {
@@ -62,6 +62,17 @@ fn writes_that_change_something_are_changes_and_reads_are_counted() {
     assert_eq!((changed, all_changed, hits, misses), (vec![b("a"), b("s")], false, 2, 1));
     replica.run(Command::Flush);
     assert!(replica.machine.take_notices().all_changed);
+}
+
+#[test]
+fn a_key_that_is_set_too_late_expires_and_writes_that_read_are_counted() {
+    let mut replica = listening();
+    for line in ["SET k v", "GETEX k EX 9", "SET k w PXAT 1 GET", "GETEX k EX 9", "GETDEL k"] {
+        replica.run(parsed(&Vec::from_iter(line.split(' '))));
+    }
+    let notices = replica.machine.take_notices();
+    assert_eq!(events_of(&notices, "k"), ["new", "set", "expire", "set", "expire", "expired"]);
+    assert_eq!((notices.hits, notices.misses), (2, 2));
 }
 
 #[test]
