@@ -28,9 +28,10 @@
 //! | 19 | entries of version 16; cursors of SCAN, HSCAN and their kin below 10^14; [`Grammar::Full`](crate::lua::Grammar::Full); `~` trims large entries of streams; the lag of a group that a trim has overtaken; small hashes with the order of their fields in the row; few integers are sorted; both come in one step of a scan |
 //! | 20 | entries of version 17; `Record::Unit`: limits for each unit, transaction and script in place of the entry's; a row that is written again counts once; a script's reply and what it unpacks count in full |
 //! | 21 | entries of version 18; WATCH sees a collection that comes and goes within an entry, and is not revived where its bucket arrives; units behind two scripts that were ended are sent again |
+//! | 22 | entries of version 19; XREADGROUP and XAUTOCLAIM give what fits; SPOP weighs what it has drawn; the last id of a stream is delivered once; `ZADD NX INCR`, weights of 0 in ZINTER and SSCAN of a small set as in Redis; the nodes that a script reads count as effort alone; a reply is kept for a while whatever its expiry |
 
 /// The newest level that this program knows.
-pub const LEVEL_NEWEST: u32 = 21;
+pub const LEVEL_NEWEST: u32 = 22;
 /// The level from which on large rows are packed on disk (`store::state`).
 pub const PACKED_LEVEL: u32 = 2;
 /// The level from which on there are users and settings, and nodes tell each other which keys change.

@@ -5,6 +5,10 @@ use crate::kv::answer::{Answer, Fault};
 use crate::kv::flow::{ALL_READS_LEVEL, Head, Outlet, Shape};
 use crate::kv::reply::{Reply, ReplyError};
 
+/// From this feature level on a command that may give fewer elements than there are gives those that fit: its client
+/// would ask for the same again, and be refused for ever. And SPOP weighs the members that it has drawn.
+pub(in crate::kv) const FITTING_LEVEL: u32 = 22;
+
 /// See the module's first lines.
 pub(in crate::kv) struct Gathered<'a> {
     outlet: Option<&'a dyn Outlet>,
@@ -25,6 +29,11 @@ impl<'a> Gathered<'a> {
     /// Of elements that are kept, to be looked at with [`Gathered::finish`].
     pub(in crate::kv) fn kept(ground: &'a dyn Ground) -> Self {
         Self { outlet: None, heap: Heap::default(), room: ground.room() }
+    }
+
+    /// The same behind so many bytes of the same reply.
+    pub(in crate::kv) fn kept_behind(ground: &'a dyn Ground, bytes: usize) -> Self {
+        Self { room: ground.room().saturating_sub(bytes), ..Self::kept(ground) }
     }
 
     /// Of a list that stands in the reply as [`Gathered::reply`] gives it.
@@ -60,6 +69,19 @@ impl<'a> Gathered<'a> {
 
     pub(in crate::kv) fn len(&self) -> u64 {
         self.heap.count
+    }
+
+    /// Of too many elements it keeps the first, as far as they take half of its room; one in any case.
+    pub(in crate::kv) fn keep_what_fits(&mut self) {
+        if self.heap.bytes <= self.room {
+            return;
+        }
+        for reply in std::mem::take(&mut self.heap).replies {
+            if self.len() > 0 && self.heap.bytes + reply.bytes() > self.room / 2 {
+                break;
+            }
+            self.push(reply);
+        }
     }
 
     pub(in crate::kv) fn finish(self) -> Result<Vec<Reply>, Fault> {

@@ -17,7 +17,7 @@ use crate::time::UnixMillis;
 use bytes::Bytes;
 pub(in crate::kv) use collection::{Collection, Head, Kind};
 pub(in crate::kv) use fields::Fields;
-pub(in crate::kv) use gathered::{Gathered, Heap};
+pub(in crate::kv) use gathered::{FITTING_LEVEL, Gathered, Heap};
 pub(in crate::kv) use ground::Ground;
 pub(in crate::kv) use order::ORDER_LEVEL;
 pub(in crate::kv) use text::{Text, WHOLE_BYTES_MAX, length_of, overwrite};

@@ -18,6 +18,10 @@ use crate::rows::Rows;
 
 /// From this feature level on the reply to a read under a session is kept, too.
 const KEPT_READS_LEVEL: u32 = 12;
+/// From this one on a reply is kept for so long at least, milliseconds. While the group's time is ahead of the clocks a
+/// request may come at the end of its life, and its retry with a new one (`actors::node::execute`).
+const KEPT_LEVEL: u32 = 22;
+const KEPT_MILLIS: u64 = 30_000;
 
 impl Machine {
     /// Applies the next entry: one reply per command and per step of a move, none for a tick. An empty payload only moves the
@@ -154,7 +158,10 @@ impl Machine {
         }
         // Errors are recorded too: a client that was told "not done" must not be proved wrong by a
         // second copy of its request that is still on its way.
-        if let Some(request) = request {
+        if let Some(mut request) = request {
+            if self.budget.level() >= KEPT_LEVEL {
+                request.expires.0 = request.expires.0.max(self.meta.time.0 + KEPT_MILLIS);
+            }
             let bucket = command.bucket();
             if command.is_write() {
                 self.sessions.record(request, bucket, &reply);

@@ -62,6 +62,9 @@ struct Here<'a, R> {
 
 /// Steps of a script for which a node is read and gone through.
 const NODE_STEPS: u64 = 50;
+/// From this feature level on it counts as effort alone. Steps ended scripts of job queues half way, after a fraction
+/// of the time that they may take.
+const STEPLESS_LEVEL: u32 = 22;
 
 impl<R: Rows> Nodes for Here<'_, R> {
     fn node(&self, tree: u64, number: u64) -> Option<Bytes> {
@@ -69,7 +72,9 @@ impl<R: Rows> Nodes for Here<'_, R> {
         if self.outlet.is_some_and(|outlet| !outlet.hearer().waits()) {
             return None;
         }
-        self.works(NODE_STEPS);
+        if self.level < STEPLESS_LEVEL {
+            self.works(NODE_STEPS);
+        }
         self.rows.get(&self.layout.part(self.home.0, self.home.1, tree, number))
     }
 

@@ -7,6 +7,7 @@ mod counters;
 mod databases;
 mod expiry;
 mod fields;
+mod fitting;
 mod keyspace;
 mod levels;
 mod long;

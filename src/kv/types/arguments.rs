@@ -140,7 +140,7 @@ pub(super) fn places(start: i64, end: i64, length: u64) -> (u64, u64) {
 /// How a step of HSCAN and its kin goes.
 pub(super) struct Scan {
     cursor: u64,
-    count: u64,
+    pub(super) count: u64,
     pattern: Option<Bytes>,
     /// HSCAN of Redis 7.4: fields alone.
     pub(super) no_values: bool,

@@ -6,7 +6,8 @@ use super::passes::Passes;
 use super::ranges::store;
 use super::scores::{SCORE_BYTES, Scored, Scores, order, scored, shown};
 use super::walk::{
-    MERGING_LEVEL, THRIFTY_LEVEL, WALKED_MAX, WALKED_TIMES, Walk, check_walk, is_walked, kept_max,
+    CORNERS_LEVEL, MERGING_LEVEL, THRIFTY_LEVEL, WALKED_MAX, WALKED_TIMES, Walk, check_walk,
+    is_walked, kept_max,
 };
 use crate::kv::answer::{Answer, Fault, check_time};
 use crate::kv::flow::{Head, Shape};
@@ -265,9 +266,11 @@ fn each_combined(
     how: Combine,
     mut each: impl FnMut(Scored) -> bool,
 ) -> Result<(), Fault> {
-    let (mut sizes, mut lengths) = (Vec::new(), Vec::new());
+    let (mut sizes, mut lengths, mut keeps_nan) = (Vec::new(), Vec::new(), false);
     for name in wanted.names {
         let (entry, ground) = keys.open(name)?;
+        // A weight of 0 makes 0 of an infinite score, but in an intersection only of the first.
+        keeps_nan = how == Combine::Inter && ground.level() >= CORNERS_LEVEL;
         let members = members_of(entry)?;
         sizes.push(members.map_or(0, Collection::bytes));
         lengths.push(members.filter(|_| ground.level() >= SUMS_LEVEL).map_or(0, Collection::len));
@@ -305,8 +308,10 @@ fn each_combined(
         }
         // Sums depend on their order.
         scores.sort_unstable_by_key(|(at, _)| (lengths[*at], *at));
-        let add =
-            |sum, (at, score): &(usize, f64)| Some(wanted.sum(sum, score * wanted.weights[*at]));
+        let add = |sum, (at, score): &(usize, f64)| match (sum, score * wanted.weights[*at]) {
+            (Some(sum), score) if keeps_nan => Some(wanted.aggregate.of(sum, score)),
+            (sum, score) => Some(wanted.sum(sum, score)),
+        };
         if !each((member, scores.iter().fold(None, add).unwrap_or_default())) {
             break;
         }

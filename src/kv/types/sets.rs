@@ -6,12 +6,12 @@ use super::arguments::{
 };
 use super::integers;
 use super::samples::{Sample, drawn};
-use super::walk::{check_walk, element_bytes};
+use super::walk::{CORNERS_LEVEL, check_walk, element_bytes};
 use crate::chance::Chance;
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
 use crate::kv::flow::Shape;
-use crate::kv::keys::{Collection, Gathered, Ground, Heap, Keys, Kind, Run, Value};
+use crate::kv::keys::{Collection, FITTING_LEVEL, Gathered, Ground, Heap, Keys, Kind, Run, Value};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
 use crate::kv::tree::Element;
@@ -136,8 +136,13 @@ fn smembers(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     })
 }
 
+/// A set of so many members comes in one step of a scan, if they have about 64 bytes at most: Redis' own
+/// `set-max-listpack-entries` and `set-max-listpack-value`.
+const SMALL_MAX: u64 = 128;
+const SMALL_BYTES_MAX: u64 = SMALL_MAX * 80;
+
 fn sscan(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    let scan = Scan::parse(&words[2..])?;
+    let mut scan = Scan::parse(&words[2..])?;
     let (entry, ground) = keys.open(&words[1])?;
     let set = entry.find(Kind::Set)?;
     if let Some(set) = &set
@@ -145,6 +150,10 @@ fn sscan(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     {
         members.retain(|member| scan.fits(ground, member));
         return Scan::reply(0, gathered(ground, members));
+    }
+    let is_small = |set: &Collection| set.len() <= SMALL_MAX && set.bytes() <= SMALL_BYTES_MAX;
+    if ground.level() >= CORNERS_LEVEL && set.as_deref().is_some_and(is_small) {
+        scan.count = SMALL_MAX;
     }
     let elements = set.as_ref().map(|set| set.reader(ground));
     scan.step(ground, elements, &|element| vec![member_of(element)])
@@ -187,6 +196,19 @@ fn spop(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         return Err(ReplyError::reply_too_large().into());
     }
     let places = drawn(&mut chance, popped, length);
+    if popped > 1 && ground.level() >= FITTING_LEVEL && set.bytes() > ground.room() as u64 / 2 {
+        // Those that were drawn may be the large ones.
+        let mut bytes = 0;
+        for place in &places {
+            set.reader(ground).walk(*place, false, &mut |member| {
+                bytes += member.key.len() + element_bytes(ground);
+                false
+            })?;
+            if bytes > ground.room() {
+                return Err(ReplyError::reply_too_large().into());
+            }
+        }
+    }
     let (mut set, mut taken) = (set.writer(ground), Vec::with_capacity(places.len()));
     // From the end, so that those before keep their places.
     for place in places.into_iter().rev() {

@@ -10,6 +10,7 @@ use super::ranges::{
 };
 use super::samples::Sample;
 use super::scores::{Scored, Scores, score_of, scored, shown};
+use super::walk::CORNERS_LEVEL;
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
 use crate::kv::keys::{Gathered, Keys, Run};
@@ -203,7 +204,8 @@ pub(super) fn zadd(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         }
         let before = scores.get(member)?;
         let score = if adds { before.unwrap_or(0.0) + given } else { given };
-        if score.is_nan() {
+        let is_left_alone = condition.absent && ground.level() >= CORNERS_LEVEL;
+        if score.is_nan() && !is_left_alone {
             return Err(ReplyError::err("resulting score is not a number (NaN)").into());
         }
         if !condition.is_met(before, score) {

@@ -16,6 +16,8 @@ pub(super) const MERGING_LEVEL: u32 = 11;
 /// The first at which SORT and pops count each element, however short, and ranges that are stored or removed are not
 /// in memory at any size.
 pub(super) const COUNTED_LEVEL: u32 = 13;
+/// The first at which `ZADD NX INCR`, a weight of 0 in ZINTER, and SSCAN of a small set are as in Redis 7.2.
+pub(super) const CORNERS_LEVEL: u32 = 22;
 /// A set that is more than so many times as large as another is asked for the members of that. To ask for one
 /// takes about as long as to pass over so many.
 pub(super) const WALKED_TIMES: u64 = 8;

@@ -4,7 +4,7 @@ use super::{Replica, START, b, bulk, error, get, parsed, set, set_for, words};
 use crate::database::stored;
 use crate::kv::functions::{FunctionCommand, Policy};
 use crate::kv::machine::budget::Budget;
-use crate::kv::{ClusterWide, Command, EntryBuilder, Reply, ScriptCommand, Words};
+use crate::kv::{ClusterWide, Command, EntryBuilder, Reply, ScriptCommand, SessionRef, Words};
 use crate::rdb;
 use crate::time::UnixMillis;
 use bytes::Bytes;
@@ -407,4 +407,61 @@ fn a_function_with_dots_has_arg() {
     let script = parsed(&["EVAL", "return (function(...) return arg.n end)(1, nil)", "0"]);
     assert!(error(&replica.run_at(18, &script)).contains("nonexistent global variable 'arg'"));
     assert_eq!(replica.run_at(19, &script), Reply::Integer(2));
+}
+
+#[test]
+fn corners_of_sorted_sets_are_as_in_redis() {
+    let mut replica = Replica::new();
+    replica.run(words("ZADD a 5 m"));
+    replica.run(words("ZADD b inf m 1 x"));
+    let mut both = |line| [21, 22].map(|level| replica.run_at(level, &words(line)));
+    assert!(matches!(both("ZADD b NX INCR -inf m"), [Reply::Error(_), Reply::Nil]));
+    let scores =
+        |scores: [f64; 2]| scores.map(|it| Reply::Pairs(vec![(bulk("m"), Reply::Double(it))]));
+    assert_eq!(both("ZINTER 2 a b WEIGHTS 1 0 WITHSCORES"), scores([5.0, 0.0]));
+    assert_eq!(both("ZINTER 2 a b WEIGHTS 1 0 AGGREGATE MIN WITHSCORES"), scores([0.0, 5.0]));
+}
+
+#[test]
+fn the_last_id_that_there_can_be_is_delivered_once() {
+    let mut replica = Replica::new();
+    replica.run_at(22, &words(&format!("XADD s {0}-{0} f v", u64::MAX)));
+    replica.run_at(22, &words("XGROUP CREATE s g 0"));
+    let read = words("XREADGROUP GROUP g c STREAMS s >");
+    let finds = [22, 22, 21].map(|level| replica.run_at(level, &read) != Reply::NilArray);
+    assert_eq!(finds, [true, false, true]);
+}
+
+#[test]
+fn a_request_that_came_at_the_end_of_its_life_is_known_when_it_comes_with_a_new_one() {
+    let sums = [21, 22].map(|level| {
+        let mut replica = Replica::new();
+        let mut send = |time, life| {
+            let expires = UnixMillis(time + life);
+            let session = SessionRef { client: 1, sequence: 1, lowest_unanswered: 1, expires };
+            let mut entry = EntryBuilder::new(UnixMillis(time)).of_level(level);
+            entry.push(&parsed(&["INCR", "k"]), Some(session));
+            replica.apply(&entry.finish()).pop().unwrap()
+        };
+        send(START, 1_000);
+        send(START + 10_000, 50_000)
+    });
+    assert_eq!(sums, [2, 1].map(Reply::Integer));
+}
+
+#[test]
+fn a_small_set_comes_in_one_step_of_a_scan() {
+    let mut replica = Replica::new();
+    replica.run(words("SADD s a b c d e f g h i j k l"));
+    let script = parsed(&["EVAL", "return #redis.call('sscan','s',0)[2]", "0"]);
+    assert_eq!([21, 22].map(|level| replica.run_at(level, &script)), [10, 12].map(Reply::Integer));
+}
+
+#[test]
+fn a_script_may_go_through_a_list_for_as_long_as_it_has_time() {
+    let (mut replica, item) = (Replica::new(), "x".repeat(200));
+    replica.run(words(&format!("RPUSH l{}", format!(" {item}").repeat(25_000))));
+    let text = "for i = 1, 100 do redis.call('lrem','l',1,'absent') end return 1";
+    let replies = [21, 22].map(|level| replica.run_at(level, &parsed(&["EVAL", text, "0"])));
+    assert!(matches!(replies, [Reply::Error(_), Reply::Integer(1)]), "{replies:?}");
 }

@@ -6,7 +6,7 @@ use super::held::Stream;
 use super::id::{Id, end, parse, parse_all, shown, start};
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::flow::Shape;
-use crate::kv::keys::{Entry, Gathered, Ground, Keys};
+use crate::kv::keys::{Entry, FITTING_LEVEL, Gathered, Ground, Keys};
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
 use bytes::Bytes;
@@ -289,7 +289,15 @@ pub(super) fn xautoclaim(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         }
         Ok(true)
     })?;
+    if ground.level() >= FITTING_LEVEL {
+        found.keep_what_fits();
+    }
     let claimed = found.finish()?;
+    let mut to_claim = (0..chosen.len()).filter(|at| chosen[*at].1.is_some());
+    if let Some(left_out) = to_claim.nth(claimed.len()) {
+        next = chosen[left_out].0;
+        chosen.truncate(left_out);
+    }
     let consumer = stream.see_consumer(group, &words[3])?;
     let claim =
         Claim { group, name: words[3].clone(), consumer, time: now, deliveries: None, only_ids };

@@ -6,7 +6,7 @@ use super::held::{Span, Stream};
 use super::id::{Id, parse, shown};
 use super::progress::Course;
 use crate::kv::answer::{Answer, Fault};
-use crate::kv::keys::{Gathered, Keys};
+use crate::kv::keys::{FITTING_LEVEL, Gathered, Keys};
 use crate::kv::reply::{Reply, ReplyError};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -200,7 +200,14 @@ pub(super) fn xreadgroup(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         let (entry, ground) = keys.open(name)?;
         let Some(stream) = Stream::find(entry, ground)? else { continue };
         let behind = given.get(name).copied().filter(|_| ground.level() >= AGAIN_LEVEL);
-        let share = share(&stream, from, behind, (group_name, consumer_name), request.most)?;
+        let is_fitting = ground.level() >= FITTING_LEVEL;
+        let found = Gathered::kept_behind(ground, if is_fitting { bytes } else { 0 });
+        let member = (group_name, consumer_name);
+        let share = match share(&stream, from, behind, member, request.most, found) {
+            // Left out, for a later call: an empty list would say that nothing is pending.
+            Err(Fault::Refused(_)) if is_fitting && bytes > 0 => continue,
+            share => share?,
+        };
         if let (From::News, Some(last)) = (from, share.ids.last()) {
             given.insert(name, *last);
         }
@@ -229,32 +236,38 @@ fn share(
     given: Option<Id>,
     (group, consumer): (&Bytes, &Bytes),
     most: u64,
+    mut found: Gathered<'_>,
 ) -> Result<Share, Fault> {
-    let mut share = Share { from, ids: Vec::new(), entries: Vec::new() };
-    let Some(group) = stream.group(group)? else { return Ok(share) };
-    let mut found = Gathered::kept(stream.ground);
+    let none = Share { from, ids: Vec::new(), entries: Vec::new() };
+    let Some(group) = stream.group(group)? else { return Ok(none) };
+    let is_fitting = stream.ground.level() >= FITTING_LEVEL;
+    let behind = if let From::Own(behind) = from { behind } else { given.unwrap_or(group.last) };
+    if behind == Id::MAX && is_fitting {
+        return Ok(none);
+    }
+    // One for each that is found; `None` if it was deleted meanwhile.
+    let mut ids = Vec::new();
     match from {
         From::News => {
-            let news = Span::behind(given.unwrap_or(group.last), most);
-            stream.read(news, &mut found, |id| share.ids.push(id))?;
+            stream.read(Span::behind(behind, most), &mut found, |id| ids.push(Some(id)))?
         }
-        From::Own(behind) => {
-            let Some(consumer) = stream.consumer(group, consumer)? else { return Ok(share) };
+        From::Own(_) => {
+            let Some(consumer) = stream.consumer(group, consumer)? else { return Ok(none) };
             let from = behind.saturating_add(1);
             stream.each_pending(group, Some(consumer.number), from, &mut |id, _| {
                 let entry = stream.entry(id)?;
-                if entry.is_some() {
-                    share.ids.push(id);
-                }
-                // It was deleted meanwhile.
+                ids.push(entry.is_some().then_some(id));
                 let gone = || Reply::Array(vec![shown(id), Reply::NilArray]);
                 let goes_on = found.push(entry.unwrap_or_else(gone));
                 Ok(goes_on && found.len() < most)
             })?;
         }
     }
-    share.entries = found.finish()?;
-    Ok(share)
+    if is_fitting {
+        found.keep_what_fits();
+    }
+    let entries = found.finish()?;
+    Ok(Share { from, ids: ids.into_iter().take(entries.len()).flatten().collect(), entries })
 }
 
 /// Writes down that a member of a group has got its share.
@@ -265,6 +278,10 @@ fn deliver(
     settled: bool,
 ) -> Result<(), Fault> {
     let Some(mut group) = stream.group(group_name)? else { return Ok(()) };
+    // Most calls find nothing, and the course begins with an entry that may be large.
+    if share.ids.is_empty() && stream.ground.level() >= FITTING_LEVEL {
+        return stream.see_consumer(group, name).map(drop);
+    }
     let (time, course) = (stream.ground.time().0, Course::of(stream)?);
     let consumer = stream.see_consumer(group, name)?;
     for id in &share.ids {

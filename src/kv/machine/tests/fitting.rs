@@ -1,0 +1,105 @@
+//! Commands that may give fewer elements than there are, on more than a reply has room for.
+
+use super::{Replica, b, error, words};
+use crate::kv::{Command, Reply, Words};
+use bytes::Bytes;
+
+const LARGE: usize = 4 << 20;
+/// They take more than the room of a reply.
+const ELEMENTS: usize = 20;
+
+/// Carries out the line for each number, which stands for `#`, with a large word behind it.
+fn fill(replica: &mut Replica, line: &str) {
+    for number in 1..=ELEMENTS {
+        let mut line = Vec::from_iter(line.replace('#', &number.to_string()).split(' ').map(b));
+        line.push(Bytes::from(vec![number as u8; LARGE]));
+        let reply = replica.run_at(22, &Command::Words(Words::new(line).unwrap()));
+        assert!(!matches!(reply, Reply::Error(_)), "{reply:?}");
+    }
+}
+
+fn streams(names: &[&str]) -> Replica {
+    let mut replica = Replica::new();
+    for name in names {
+        fill(&mut replica, &format!("XADD {name} #-0 f"));
+        replica.run_at(22, &words(&format!("XGROUP CREATE {name} g 0")));
+    }
+    replica
+}
+
+fn items(reply: &Reply) -> &[Reply] {
+    let Reply::Array(items) = reply else { panic!("no array") };
+    items
+}
+
+fn text(reply: &Reply) -> String {
+    let Reply::Bulk(text) = reply else { panic!("no text") };
+    String::from_utf8_lossy(text).into()
+}
+
+/// The ids that XREADGROUP gives, each behind the name of its stream.
+fn read(replica: &mut Replica, rest: &str) -> Vec<String> {
+    let reply = replica.run_at(22, &words(&format!("XREADGROUP GROUP g c STREAMS {rest}")));
+    let Reply::Lists(streams) = reply else { return Vec::new() };
+    let ids = |(name, entries): &(Reply, Reply)| {
+        Vec::from_iter(items(entries).iter().map(|entry| text(name) + &text(&items(entry)[0])))
+    };
+    streams.iter().flat_map(ids).collect()
+}
+
+fn all_ids(name: &str) -> Vec<String> {
+    (1..=ELEMENTS).map(|number| format!("{name}{number}-0")).collect()
+}
+
+#[test]
+fn a_group_gets_through_any_backlog() {
+    const NAMES: [&str; 2] = ["a", "b"];
+    let mut replica = streams(&NAMES);
+    let whole = words("XREADGROUP GROUP g c STREAMS a >");
+    assert!(error(&replica.run_at(21, &whole)).contains("too large"));
+    let calls = std::iter::repeat_with(|| read(&mut replica, "a b > >"));
+    let mut got = Vec::from_iter(calls.take_while(|ids| !ids.is_empty()).flatten());
+    got.sort_by_key(|id| id.starts_with('b'));
+    assert_eq!(got, NAMES.map(all_ids).concat());
+    let first = read(&mut replica, "a 0");
+    let rest = read(&mut replica, &format!("a {}", first.len()));
+    assert_eq!([first, rest].concat(), all_ids("a"), "each is pending");
+    assert_eq!(read(&mut replica, "a b 4 0"), all_ids("a")[4..], "they leave no room");
+}
+
+#[test]
+fn what_does_not_fit_is_claimed_next() {
+    let mut replica = streams(&["s"]);
+    while !read(&mut replica, "s >").is_empty() {}
+    let claim = |from: &str| words(&format!("XAUTOCLAIM s g other 0 {from}"));
+    assert!(error(&replica.run_at(21, &claim("0"))).contains("too large"));
+    let (mut from, mut claimed) = ("0".to_owned(), Vec::new());
+    while from != "0-0" {
+        let reply = replica.run_at(22, &claim(&from));
+        let [next, entries, _] = items(&reply) else { panic!("three parts") };
+        claimed.extend(items(entries).iter().map(|entry| text(&items(entry)[0])));
+        let pending = replica.read(&words("XPENDING s g - + 99 other"));
+        assert_eq!(items(&pending).len(), claimed.len());
+        from = text(next);
+    }
+    assert_eq!(claimed, all_ids(""));
+}
+
+#[test]
+fn nothing_is_popped_that_the_reply_has_no_room_for() {
+    let mut replica = Replica::new();
+    fill(&mut replica, "SADD s #");
+    let outcomes = (0..20).map(|seed| {
+        let (mut replica, mut pop) = (replica.copied(super::GENERATION), words("SPOP s 32"));
+        pop.draw(&mut || seed);
+        let reply = replica.run_at(22, &pop);
+        let is_refused = matches!(reply, Reply::Error(_));
+        assert!(reply.bytes() <= 65 << 20);
+        assert_eq!(
+            replica.read(&words("SCARD s")),
+            Reply::Integer(if is_refused { 40 } else { 8 })
+        );
+        is_refused
+    });
+    assert!((1..20).contains(&outcomes.filter(|is_refused| *is_refused).count()));
+}
