@@ -73,10 +73,11 @@ fn a_killed_and_restarted_peer_is_noticed_at_once() {
             let _ = handle.send(Lane::Control, "again");
             victim_sink.count() > 0
         });
-        // The one that dials learns it by a stateless reset, the other by the new connection.
-        let expected = if survivor_id < victim_id { "restarted" } else { "newer connection" };
+        // The one that dials learns it by a stateless reset. The other does by the new connection, unless it sends a
+        // keep-alive while that is being made.
         let events = sink.events();
-        assert!(events[1].contains(expected), "{events:?}");
+        let is_replaced = survivor_id > victim_id && events[1].contains("newer connection");
+        assert!(is_replaced || events[1].contains("restarted"), "{events:?}");
         survivor.kill();
         victim.kill();
     }
