@@ -14,9 +14,6 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use tokio::sync::mpsc;
 
-/// With more bytes of messages that are not taken, those who bring further ones let listeners catch up.
-const BEHIND_BYTES: usize = 1024 * 1024;
-
 /// By how and to what they listen.
 type Topics = BTreeMap<(Topic, Bytes), BTreeMap<u64, Arc<Ear>>>;
 
@@ -132,9 +129,9 @@ impl Hub {
         }
     }
 
-    /// Whether listeners have much to take.
-    pub(crate) fn is_behind(&self) -> bool {
-        self.kept.load(Relaxed) > BEHIND_BYTES
+    /// Bytes of messages that are not taken yet.
+    pub(crate) fn untaken_bytes(&self) -> usize {
+        self.kept.load(Relaxed)
     }
 
     /// How many channels or patterns are listened to here.

@@ -14,6 +14,8 @@ use tokio::task::yield_now;
 
 /// Who gives out messages lets listeners that are behind [`pass`] after so many at most.
 pub(crate) const MESSAGES_MAX: usize = 64;
+/// With more bytes of messages that are not taken, listeners are behind.
+pub(crate) const BEHIND_BYTES: usize = 1024 * 1024;
 /// For connections that have just got work. Those of the line get as much again, so neither kind starves.
 const SLICE: Duration = Duration::from_millis(10);
 /// So many of the line are woken at a time.
@@ -25,8 +27,8 @@ thread_local! {
 
 #[derive(Default)]
 struct Line {
-    /// By connections, since all other tasks have had a turn.
-    spent: Duration,
+    /// Since all other tasks have had a turn: by connections that have just got work, and by those of the line.
+    spent: [Duration; 2],
     /// [`keep`] runs. It does whenever somebody waits.
     is_kept: bool,
     /// By the number of each [`Place`].
@@ -36,14 +38,14 @@ struct Line {
 
 impl Line {
     /// Whether [`keep`] has to be started: early, so that nobody waits unless the queue is long.
-    fn spend(&mut self, time: Duration) -> bool {
-        self.spent += time;
-        self.spent >= SLICE / 2 && !std::mem::replace(&mut self.is_kept, true)
+    fn spend(&mut self, kind: usize, time: Duration) -> bool {
+        self.spent[kind] += time;
+        self.spent[kind] >= SLICE / 2 && !std::mem::replace(&mut self.is_kept, true)
     }
 
     /// Begins a slice: those who are next.
     fn call(&mut self) -> Vec<Waker> {
-        (self.spent, self.is_kept) = (Duration::ZERO, !self.waiting.is_empty());
+        (self.spent, self.is_kept) = ([Duration::ZERO; 2], !self.waiting.is_empty());
         self.waiting.values().take(CALLED_MAX).cloned().collect()
     }
 }
@@ -95,13 +97,12 @@ async fn keep() {
 /// The work of a connection, done in its turn. For a task of a `LocalSet`.
 pub(crate) fn in_turn<F: Future + Unpin>(mut work: F) -> impl Future<Output = F::Output> {
     let mut place = Place::default();
-    let has_time =
-        |line: &Line, number: Option<u64>| line.spent < number.map_or(SLICE, |_| 2 * SLICE);
     poll_fn(move |context| {
-        ready!(place.poll(context.waker(), has_time));
+        let kind = usize::from(place.0.is_some());
+        ready!(place.poll(context.waker(), |line, _| line.spent[kind] < SLICE));
         let began = Instant::now();
         let polled = Pin::new(&mut work).poll(context);
-        if LINE.with_borrow_mut(|line| line.spend(began.elapsed())) {
+        if LINE.with_borrow_mut(|line| line.spend(kind, began.elapsed())) {
             tokio::task::spawn_local(keep());
         }
         polled

@@ -340,8 +340,8 @@ impl Inbound for NodeInbound {
         }
     }
 
-    fn are_listeners_behind(&self) -> bool {
-        self.shared.hub.is_behind()
+    fn untaken_bytes(&self) -> usize {
+        self.shared.hub.untaken_bytes()
     }
 
     fn dismissed(&self, peer: NodeId) {

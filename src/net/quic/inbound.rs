@@ -39,9 +39,9 @@ pub trait Inbound: Send + Sync + 'static {
     /// Frames that arrived together; those of the control lane one by one.
     fn frames(&self, from: NodeId, lane: Lane, frames: Vec<Bytes>);
 
-    /// Whether clients have many messages to take. The control lane, which brings them, lets those catch up.
-    fn are_listeners_behind(&self) -> bool {
-        false
+    /// Bytes of messages that clients have yet to take. The control lane, which brings them, lets those catch up.
+    fn untaken_bytes(&self) -> usize {
+        0
     }
 
     /// A peer says that this node, or its disk, belongs to the cluster no more.

@@ -157,12 +157,13 @@ async fn receive(
                 continue;
             }
             for frame in frames {
-                let began = Instant::now();
+                let (began, before) = (Instant::now(), inbound.untaken_bytes());
                 inbound.frames(from, lane, vec![frame]);
-                (busy, count) = (busy + began.elapsed(), count + 1);
-                if (busy >= SLICE || count >= turnstile::MESSAGES_MAX)
-                    && inbound.are_listeners_behind()
-                {
+                busy += began.elapsed();
+                // Other frames do not wait for listeners, one of whom may never catch up.
+                let adds = inbound.untaken_bytes() > before.max(turnstile::BEHIND_BYTES);
+                count += usize::from(adds);
+                if adds && (busy >= SLICE || count >= turnstile::MESSAGES_MAX) {
                     (busy, count) = (Duration::ZERO, 0);
                     turnstile::pass().await;
                 } else if busy >= SLICE {

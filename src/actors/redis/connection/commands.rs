@@ -136,7 +136,7 @@ impl Connection {
                 // Also after a few: there may be many publishers.
                 let is_due = batch.rounds.len().is_multiple_of(turnstile::MESSAGES_MAX)
                     || turnstile::has_line();
-                if is_due && shared.hub.is_behind() {
+                if is_due && shared.hub.untaken_bytes() > turnstile::BEHIND_BYTES {
                     Box::pin(turnstile::pass()).await;
                 }
             }
