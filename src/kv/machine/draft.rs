@@ -50,6 +50,8 @@ struct Here<'a, R> {
     room: usize,
     text_bytes_max: u64,
     work: &'a Cell<u64>,
+    /// Work that does not count for a script.
+    entry_work: &'a Cell<u64>,
     effort: &'a Effort,
     level: u32,
     outlet: Option<&'a dyn Outlet>,
@@ -60,10 +62,10 @@ struct Here<'a, R> {
     node_bytes: Cell<usize>,
 }
 
-/// Steps of a script for which a node is read and gone through.
+/// Steps for which a node is read and gone through.
 const NODE_STEPS: u64 = 50;
-/// From this feature level on it counts as effort alone. Steps ended scripts of job queues half way, after a fraction
-/// of the time that they may take.
+/// From this feature level on a script pays for it with effort alone: steps would end those of job queues half
+/// way, after a fraction of the time that they may take.
 const STEPLESS_LEVEL: u32 = 22;
 
 impl<R: Rows> Nodes for Here<'_, R> {
@@ -72,9 +74,8 @@ impl<R: Rows> Nodes for Here<'_, R> {
         if self.outlet.is_some_and(|outlet| !outlet.hearer().waits()) {
             return None;
         }
-        if self.level < STEPLESS_LEVEL {
-            self.works(NODE_STEPS);
-        }
+        let work = if self.level < STEPLESS_LEVEL { self.work } else { self.entry_work };
+        work.update(|steps| steps.saturating_add(NODE_STEPS));
         self.rows.get(&self.layout.part(self.home.0, self.home.1, tree, number))
     }
 
@@ -263,6 +264,7 @@ impl Machine {
             room: budget.room(),
             text_bytes_max: self.meta.value_bytes_max,
             work: &self.work,
+            entry_work: &self.runaways.steps,
             effort: &self.effort,
             level: budget.level(),
             outlet,

@@ -33,6 +33,8 @@ const UNITS_PER_STEP: u64 = 6;
 pub(super) struct Runaways {
     /// Scripts that were ended.
     ended: Cell<u32>,
+    /// Steps of work of the present command that count for the entry, but not for a script.
+    pub(super) steps: Cell<u64>,
     /// Effort of the commands that are over.
     spent: Cell<u64>,
     /// So much of it does not count against the present commands.
@@ -86,6 +88,7 @@ impl Machine {
         // What was read ahead differs between replicas.
         self.effort.take();
         self.work.take();
+        self.runaways.steps.take();
         self.effort.limit(most);
         Ok(())
     }
@@ -99,7 +102,8 @@ impl Machine {
     /// The steps of work since this was asked last. They count for the entry, too.
     pub(super) fn take_work(&self) -> u64 {
         let steps = self.work.take();
-        self.runaways.spend(steps.saturating_mul(UNITS_PER_STEP));
+        let all = steps.saturating_add(self.runaways.steps.take());
+        self.runaways.spend(all.saturating_mul(UNITS_PER_STEP));
         steps
     }
 }
