@@ -13,7 +13,7 @@
 //!
 //! What may be done and what was not done are never mixed up: [`ClientError::NotDone`] says that a command
 //! certainly had no effect, [`ClientError::OutcomeUnknown`] that it may have had one. Messages are no writes:
-//! what a script publishes may be heard once for each attempt.
+//! what a script publishes may be heard once for each attempt, and not at all if its outcome is unknown.
 //!
 //! ```no_run
 //! use eraft::client::{Client, ClientOptions};

@@ -6,7 +6,9 @@ use std::time::Duration;
 /// How a client behaves. `Default` is meant for a LAN.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClientOptions {
-    /// How long one call may take, with all its retries; of very many commands, each portion.
+    /// How long one call may take, with all its retries; of very many commands, each portion. Writes whose
+    /// replies have megabytes may take 2 s more, to have them forgotten. While a group's time is ahead of the
+    /// clocks, it knows a retry for sure only for 30 s: stay below that where clocks may be set back.
     pub timeout: Duration,
     /// How long the groups remember a write so that a retry of it is recognised, from the moment it is
     /// first sent. Between `timeout` and the nodes' own bound, whatever is asked for: a retry that comes

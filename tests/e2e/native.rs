@@ -12,6 +12,7 @@ use tokio::time::timeout;
 use crate::cluster::Cluster;
 use crate::gate;
 use crate::nodes::{NODES, Nodes};
+use crate::talk::eventually;
 
 async fn connect(nodes: &Nodes, node: u16, timeout: Duration) -> Client {
     let identity = Identity::load(&nodes.folder.join("certs"), Role::Client).expect("a client's");
@@ -75,9 +76,13 @@ async fn draws_are_by_chance() {
 #[tokio::test]
 async fn a_group_that_is_away_keeps_back_nothing_of_the_others() {
     let cluster = Cluster::start_with(gate::little(), &["--replication", "1"]);
-    cluster.wait_until_whole(Duration::from_secs(30));
-    let led = (1..=NODES).filter_map(|node| Some((node, Bytes::from(cluster.key_led_by(node)?))));
-    let [(here, key), (there, lost)] = &Vec::from_iter(led)[..] else { panic!("two groups") };
+    let mut led = Vec::new();
+    eventually("two nodes have a group each", || {
+        let own = |node| Some((node, Bytes::from(cluster.key_led_by(node)?)));
+        led = Vec::from_iter((1..=NODES).filter_map(own));
+        led.len() == 2
+    });
+    let [(here, key), (there, lost)] = &led[..] else { unreachable!("they were counted") };
     cluster.kill(*there);
     let client = connect(&cluster, *here, Duration::from_secs(6)).await;
     // More than a connection has streams; each would be held for longer than its caller waits.

@@ -24,7 +24,7 @@ const REPLIES_BYTES_MAX: usize = limits::FRAME_BYTES_MAX - 64 * limits::PIPELINE
 /// group that is away does not keep back what the others have done.
 const PATIENCE: Duration = Duration::from_millis(1_500);
 
-/// Answers with an outcome for each. Once the asker is `gone`, nothing is sent again.
+/// Answers with an outcome for each. Once the asker is `gone`, its units are recalled.
 pub(super) async fn execute(
     router: &Router,
     asks: Vec<Ask>,
@@ -36,7 +36,7 @@ pub(super) async fn execute(
         answer = &mut answer => return answer,
         () = gone => recall.pull(),
     }
-    // What a script has published is sent all the same.
+    // A script that is answered yet has its messages sent.
     answer.await
 }
 
