@@ -2,7 +2,7 @@
 //! ports of other nodes tell this one.
 
 use crate::actors::board::Board;
-use crate::actors::peers::{FRAME_BYTES_TARGET, frames_of};
+use crate::actors::peers::frames_of;
 use crate::actors::shared::Shared;
 use crate::actors::tallies::{self, Counter};
 use crate::ids::{GroupId, Index, NodeId};
@@ -68,7 +68,7 @@ pub(super) fn publish(shared: &Shared, news: Vec<News>) {
     // A peer gives out a frame in one go, perhaps to thousands. But a lane has only so many places.
     let most = news.len().div_ceil(FRAMES_MAX).max(turnstile::MESSAGES_MAX);
     let bytes_of = |one: &News| one.channel.len() + one.payload.len() + 16;
-    for news in frames_of(news, |one| bytes_of(one).max(FRAME_BYTES_TARGET / most)) {
+    for news in news.chunks(most).flat_map(|some| frames_of(some.to_vec(), bytes_of)) {
         let message = PeerMessage::Ports(0, PortMessage::Events(news.clone()));
         // Without room they are lost, as any message may be.
         shared.peers.control_each(shared.peers.connected(), &message);

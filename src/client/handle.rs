@@ -122,7 +122,7 @@ impl Client {
     ) -> Result<(), String> {
         let nodes = &self.0.nodes;
         let life = UnixMillis(wall_millis().saturating_add(self.0.options.life_millis()));
-        for one in open.iter_mut().filter(|one| one.ask.command.is_write()) {
+        for one in open.iter_mut().filter(|one| one.command.is_write()) {
             one.number = Some(self.0.numbers.take(life));
         }
         let (mut avoid, mut trouble) = (None, String::new());

@@ -20,7 +20,7 @@ pub(super) type Results = [Option<Result<Reply, ClientError>>];
 pub(super) struct Open<'a> {
     /// Among those that came with it.
     pub(super) place: usize,
-    pub(super) ask: Ask,
+    pub(super) command: Command,
     /// Of a write that is under way.
     pub(super) number: Option<Numbered<'a>>,
     /// An attempt may have had an effect.
@@ -29,18 +29,18 @@ pub(super) struct Open<'a> {
 
 impl Open<'_> {
     pub(super) fn new(place: usize, command: Command) -> Self {
-        Self { place, ask: Ask { command, session: None }, number: None, maybe_done: false }
+        Self { place, command, number: None, maybe_done: false }
     }
 
     /// The place and a key of a write.
     pub(super) fn written(&self) -> Option<(usize, Bytes)> {
-        let key = self.ask.command.first_key().filter(|_| self.ask.command.is_write())?;
+        let key = self.command.first_key().filter(|_| self.command.is_write())?;
         Some((self.place, key.clone()))
     }
 
     pub(super) fn give_up(&self, reason: &str, results: &mut Results) {
         let reason = reason.to_owned();
-        results[self.place] = Some(Err(if self.maybe_done && self.ask.command.is_write() {
+        results[self.place] = Some(Err(if self.maybe_done && self.command.is_write() {
             ClientError::OutcomeUnknown(reason)
         } else {
             ClientError::NotDone(reason)
@@ -52,7 +52,7 @@ impl Open<'_> {
 pub(super) fn portion(open: &[Open<'_>]) -> usize {
     let mut bytes = 0;
     let fitting = open.iter().take(PIPELINE_COMMANDS_MAX).take_while(|one| {
-        bytes += one.ask.bytes();
+        bytes += Ask::bytes_of(&one.command);
         bytes <= UNIT_BYTES_MAX
     });
     fitting.count().max(1)
@@ -61,7 +61,7 @@ pub(super) fn portion(open: &[Open<'_>]) -> usize {
 /// The request of one attempt.
 pub(super) fn frame_of(open: &[Open<'_>]) -> Bytes {
     let ask = |one: &Open<'_>| Ask {
-        command: one.ask.command.clone(),
+        command: one.command.clone(),
         session: one.number.as_ref().map(Numbered::session),
     };
     codec::encode(&AdminRequest::Execute(open.iter().map(ask).collect())).into()

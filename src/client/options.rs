@@ -13,7 +13,7 @@ pub struct ClientOptions {
     /// How long the groups remember a write so that a retry of it is recognised, from the moment it is
     /// first sent. Between `timeout` and the nodes' own bound, whatever is asked for: a retry that comes
     /// after it would be refused. Judged by the nodes' clocks, which should not be further from this
-    /// machine's than this.
+    /// machine's than this. From feature level 22 on a group remembers for 30 s at least.
     pub remembered: Duration,
     /// Which of the endpoints is tried first, counted from 0; the others follow in order.
     pub first: usize,

@@ -159,7 +159,7 @@ impl Turn {
         let Some(target) = self.routed(router, || target_of(router, bucket)) else {
             return Err(command);
         };
-        let bytes = bytes_of(&command);
+        let bytes = Ask::bytes_of(&command);
         let unit = match self.last_unit(target) {
             Some(unit) if self.units[unit].bytes + bytes > UNIT_BYTES_TARGET => {
                 return Err(command);
@@ -181,7 +181,7 @@ impl Turn {
     /// The command, when it has to wait for the next turn. An empty turn takes any.
     pub(super) fn split(&mut self, router: &Router, mut split: Split) -> Result<(), Split> {
         let values = split.parts.iter().map(|part| values_of(&part.command)).sum();
-        let bytes: usize = split.parts.iter().map(|part| bytes_of(&part.command)).sum();
+        let bytes: usize = split.parts.iter().map(|part| Ask::bytes_of(&part.command)).sum();
         let held = self.units.iter().map(|unit| unit.bytes).max();
         let fits = held.is_none_or(|held| held + bytes <= UNIT_BYTES_TARGET);
         if self.sealed || !fits || !self.has_room_for(values) {
@@ -195,7 +195,7 @@ impl Turn {
         for (part, target) in split.parts.iter_mut().zip(targets) {
             // The part's command is not needed to join the replies.
             let command = std::mem::replace(&mut part.command, Command::DbSize);
-            let bytes = bytes_of(&command);
+            let bytes = Ask::bytes_of(&command);
             let unit = match self.last_unit(target) {
                 Some(unit) if self.units[unit].bytes + bytes > UNIT_BYTES_TARGET => {
                     // The parts are on different buckets and may overtake each other; what follows
@@ -372,8 +372,4 @@ fn changes(command: &Command) -> bool {
 
 fn target_of(router: &Router, bucket: Bucket) -> Target {
     router.group_of(bucket).map_or(Target::Bucket(bucket), Target::Group)
-}
-
-fn bytes_of(command: &Command) -> usize {
-    crate::net::message::COMMAND_WRAPPING_BYTES + command.bytes()
 }

@@ -6,6 +6,7 @@ use super::whole::count_reply;
 use crate::controls::{Control, active};
 use crate::database::DATABASES;
 use crate::kv::command::{Command, GetExpiry};
+use crate::kv::parse::chosen;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::{ClusterWide, ScriptCommand, Words, decimal, number};
 use crate::rows::Rows;
@@ -69,8 +70,7 @@ impl Machine {
                 self.check_whole()?;
                 let sizes = self.db_sizes();
                 // A native client may name any.
-                let unknown = || ReplyError::err("DB index is out of range");
-                let here = *sizes.get(usize::from(*database)).ok_or_else(unknown)?;
+                let here = sizes[usize::from(chosen(i32::from(*database))?)];
                 if here < sizes.iter().sum() && here > FLUSHED_MAX {
                     let text = format!(
                         "the database has more than {FLUSHED_MAX} keys: send FLUSHDB by itself, outside \

@@ -1,4 +1,4 @@
-//! Finds a key or a place within one node. Cells have no fixed length, so they are gone through in order.
+//! Finds a key or a place within one node. Cells have no fixed length, so they are gone through one by one.
 
 use super::page::{BEGIN, Cell, cell, cells, text};
 use std::cmp::Ordering;

@@ -19,6 +19,5 @@ pub use peer::{
 };
 pub use ports::PortMessage;
 pub use pubsub::{PUBSUB_PROTOCOL, Tally};
-pub(crate) use unit::COMMAND_WRAPPING_BYTES;
 pub use unit::{Answer, Ask, Await, Hold, Outcome, Piece, Refusal, Unit, UnitId, Wanted, Work};
 pub use vitals::{Activity, Latencies, Sample, VITALS_LEVEL, Vitals};

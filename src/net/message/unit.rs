@@ -42,7 +42,7 @@ impl UnitId {
 }
 
 /// What a command is charged with besides its keys and values, bytes.
-pub(crate) const COMMAND_WRAPPING_BYTES: usize = 80;
+const COMMAND_WRAPPING_BYTES: usize = 80;
 
 /// One command of a unit.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -57,7 +57,12 @@ impl Ask {
     /// Its part of [`Work::bytes`].
     #[must_use]
     pub fn bytes(&self) -> usize {
-        COMMAND_WRAPPING_BYTES + self.command.bytes()
+        Self::bytes_of(&self.command)
+    }
+
+    /// The same, of one that is not made yet.
+    pub(crate) fn bytes_of(command: &Command) -> usize {
+        COMMAND_WRAPPING_BYTES + command.bytes()
     }
 }
 
