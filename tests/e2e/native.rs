@@ -38,7 +38,9 @@ async fn any_number_of_commands_go_together() {
 async fn large_values_are_written_side_by_side_and_read_together() {
     let cluster = Cluster::start();
     let client = connect(&cluster, 1, Duration::from_secs(60)).await;
-    let keys = Vec::from_iter((0..20).map(|number| Bytes::from(format!("{{large}}:{number}"))));
+    // Twenty of one group, and some of each.
+    let key = |n| if n < 20 { format!("{{large}}:{n}") } else { format!("large:{n}") };
+    let keys = Vec::from_iter((0..24).map(key).map(Bytes::from));
     let value = Bytes::from(vec![7; 7 << 20]);
     let mut writing = JoinSet::new();
     for key in &keys {

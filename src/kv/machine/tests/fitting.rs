@@ -40,6 +40,7 @@ fn text(reply: &Reply) -> String {
 /// The ids that XREADGROUP gives, each behind the name of its stream.
 fn read(replica: &mut Replica, rest: &str) -> Vec<String> {
     let reply = replica.run_at(22, &words(&format!("XREADGROUP GROUP g c STREAMS {rest}")));
+    assert!(!matches!(reply, Reply::Error(_)), "{reply:?}");
     let Reply::Lists(streams) = reply else { return Vec::new() };
     let ids = |(name, entries): &(Reply, Reply)| {
         Vec::from_iter(items(entries).iter().map(|entry| text(name) + &text(&items(entry)[0])))
@@ -57,7 +58,7 @@ fn a_group_gets_through_any_backlog() {
     let mut replica = streams(&NAMES);
     let whole = words("XREADGROUP GROUP g c STREAMS a >");
     assert!(error(&replica.run_at(21, &whole)).contains("too large"));
-    let calls = std::iter::repeat_with(|| read(&mut replica, "a b > >"));
+    let calls = std::iter::repeat_with(|| read(&mut replica, "a b > >")).take(4 * ELEMENTS);
     let mut got = Vec::from_iter(calls.take_while(|ids| !ids.is_empty()).flatten());
     got.sort_by_key(|id| id.starts_with('b'));
     assert_eq!(got, NAMES.map(all_ids).concat());
@@ -70,13 +71,15 @@ fn a_group_gets_through_any_backlog() {
 #[test]
 fn what_does_not_fit_is_claimed_next() {
     let mut replica = streams(&["s"]);
-    while !read(&mut replica, "s >").is_empty() {}
+    let pending: usize = (0..ELEMENTS).map(|_| read(&mut replica, "s >").len()).sum();
+    assert_eq!(pending, ELEMENTS);
     let claim = |from: &str| words(&format!("XAUTOCLAIM s g other 0 {from}"));
     assert!(error(&replica.run_at(21, &claim("0"))).contains("too large"));
     let (mut from, mut claimed) = ("0".to_owned(), Vec::new());
     while from != "0-0" {
         let reply = replica.run_at(22, &claim(&from));
         let [next, entries, _] = items(&reply) else { panic!("three parts") };
+        assert!(!items(entries).is_empty() && claimed.len() < ELEMENTS, "it gets on");
         claimed.extend(items(entries).iter().map(|entry| text(&items(entry)[0])));
         let pending = replica.read(&words("XPENDING s g - + 99 other"));
         assert_eq!(items(&pending).len(), claimed.len());
