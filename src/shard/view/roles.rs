@@ -2,8 +2,11 @@
 //!
 //! In Redis a node has one role; here it leads some groups and follows others. A node that leads buckets
 //! is a master of those. One that leads none is a slave of the leader it follows in most buckets.
+//! Buckets without a leader have a master too, as in Redis: node-redis takes a map with holes, closes
+//! its connections and never asks again; redis-py gives up without its retries.
 
 use crate::ids::{Bucket, ClusterId, GroupId, NodeId, Term};
+use crate::raft::quorum::majority;
 use crate::shard::address::Address;
 use crate::shard::owners::{Bounds, BucketRange};
 use crate::shard::table::{NodeInfo, Table};
@@ -122,6 +125,18 @@ impl ClusterView {
         there.then_some(leader)
     }
 
+    /// Where clients are sent for `group`. Without a leader: to a replica that will learn of one. That is one which
+    /// is not heard, if those that are cannot elect: this node may be the one that is cut off.
+    pub(super) fn master(&self, group: GroupId) -> Option<NodeId> {
+        self.leader(group).or_else(|| {
+            let replicas = &self.table.groups.get(&group)?.replicas;
+            let is_heard = |node: &NodeId| self.alive.contains(node);
+            let heard = replicas.iter().copied().filter(is_heard).count();
+            let can_elect = heard >= majority(replicas.len());
+            replicas.iter().copied().find(|node| is_heard(node) == can_elect)
+        })
+    }
+
     /// This node's id towards Redis clients: `CLUSTER MYID`.
     #[must_use]
     pub fn my_id(&self) -> String {
@@ -151,11 +166,11 @@ impl ClusterView {
         self.roles.get(&node).copied().unwrap_or(Role::Slave(None))
     }
 
-    /// The buckets that `node` leads, neighbours joined.
+    /// The buckets of which `node` is the master, neighbours joined.
     pub(super) fn led_by(&self, node: NodeId) -> Vec<BucketRange> {
         let mut ranges: Vec<BucketRange> = Vec::new();
         for &(range, group) in &self.owned {
-            if self.leader(group) != Some(node) {
+            if self.master(group) != Some(node) {
                 continue;
             }
             match ranges.last_mut() {
@@ -175,7 +190,7 @@ impl ClusterView {
         }
         // Group, leader and number of buckets of what is served.
         let led = counts.iter().filter_map(|(&group, &count)| {
-            let leader = self.leader(group)?;
+            let leader = self.master(group)?;
             Some((group, leader, count))
         });
         let served: Vec<(GroupId, NodeId, u32)> = led.collect();

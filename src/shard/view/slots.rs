@@ -12,7 +12,7 @@ pub struct SlotRange {
     pub from: Bucket,
     /// The last bucket, included.
     pub to: Bucket,
-    /// The leader.
+    /// The leader, or who stands in while there is none.
     pub master: Endpoint,
     /// Living nodes that hold a replica of any group of this leader, and lead nothing themselves.
     pub replicas: Vec<Endpoint>,
@@ -71,13 +71,13 @@ impl ClusterView {
         }
     }
 
-    /// `CLUSTER SLOTS`: what is served, by bucket; per range the leader first.
+    /// `CLUSTER SLOTS`: all that has an owner, by bucket; per range the master first.
     #[must_use]
     pub fn slots(&self) -> Vec<SlotRange> {
         let mut slots: Vec<SlotRange> = Vec::new();
         let replicas = self.replicas();
         for &(range, group) in &self.owned {
-            let Some(master) = self.leader(group).and_then(|node| self.endpoint(node)) else {
+            let Some(master) = self.master(group).and_then(|node| self.endpoint(node)) else {
                 continue;
             };
             match slots.last_mut() {
@@ -131,7 +131,7 @@ impl ClusterView {
     fn replicas(&self) -> BTreeMap<NodeId, BTreeSet<NodeId>> {
         let mut replicas: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for (_, group) in &self.owned {
-            let Some((master, info)) = self.leader(*group).zip(self.table.groups.get(group)) else {
+            let Some((master, info)) = self.master(*group).zip(self.table.groups.get(group)) else {
                 continue;
             };
             let slaves = info.replicas.iter().chain(&info.observers).filter(|node| {

@@ -77,20 +77,20 @@ fn three_nodes_two_groups_as_redis_would_tell_it() {
 }
 
 #[test]
-fn buckets_without_a_living_leader_are_left_out() {
+fn a_living_replica_stands_in_during_an_election() {
     // Nobody has told who leads group 1 since node 2 died.
     for leaders in [&[(0, 3), (2, 3)][..], &[(0, 3), (1, 2), (2, 3)][..]] {
         let view = view(table(3, 2), &[1, 3], leaders);
-        assert_eq!(slots_text(&view), ["n3: 8192-16383 n1"]);
+        assert_eq!(slots_text(&view), ["n1: 0-8191", "n3: 8192-16383"]);
         let info = view.info_text(Traffic::default());
         assert!(info.contains("cluster_state:fail\r\n"));
         assert!(info.contains("cluster_slots_ok:8192\r\n"));
         assert!(info.contains("cluster_slots_fail:8192\r\n"));
-        assert!(info.contains("cluster_size:1\r\n"));
+        assert!(info.contains("cluster_size:2\r\n"));
         let nodes = view.nodes_text();
         let lines: Vec<&str> = nodes.lines().collect();
-        assert!(lines[0].contains(" myself,slave 00000003"), "{nodes}");
-        assert!(lines[1].contains(" slave,fail 00000003"), "{nodes}");
+        assert!(lines[0].contains(" myself,master "), "{nodes}");
+        assert!(lines[1].contains(" slave,fail 00000001"), "{nodes}");
         assert!(lines[1].ends_with(" disconnected"), "{nodes}");
         assert_eq!(view.route(Bucket(0)), BucketRoute::NoLeader(GroupId(1)));
         let BucketRoute::There(group, endpoint) = view.route(Bucket(8192)) else {
@@ -101,15 +101,11 @@ fn buckets_without_a_living_leader_are_left_out() {
 }
 
 #[test]
-fn a_cluster_without_any_leader_still_answers() {
+fn a_node_that_is_cut_off_sends_clients_elsewhere() {
     let view = view(table(3, 2), &[], &[]);
-    assert!(view.slots().is_empty());
-    let shards = view.shards();
-    assert_eq!((shards.len(), shards[0].ranges.len(), shards[0].nodes.len()), (1, 0, 3));
-    assert!(
-        view.nodes_text().lines().all(|line| line.contains("slave") && line.contains(" - 0 0 "))
-    );
-    assert!(view.info_text(Traffic::default()).contains("cluster_size:0\r\n"));
+    assert_eq!(slots_text(&view), ["n2: 0-16383 n1"]);
+    assert!(view.nodes_text().contains(" master,fail - "));
+    assert!(view.info_text(Traffic::default()).contains("cluster_slots_fail:16384\r\n"));
 }
 
 #[test]
@@ -209,7 +205,7 @@ proptest! {
                 BucketRoute::There(_, endpoint) => Some(endpoint.node),
                 BucketRoute::NoLeader(_) | BucketRoute::NoOwner => None,
             };
-            prop_assert_eq!(told, masters.get(&bucket).copied());
+            prop_assert!(told.is_none() || told == masters.get(&bucket).copied());
         }
         let heads: BTreeSet<NodeId> = masters.values().copied().collect();
         prop_assert!(heads.is_disjoint(&replicas), "one role per node");
@@ -225,14 +221,14 @@ proptest! {
         }
         seen.sort_unstable();
         prop_assert_eq!(seen, (1..=nodes).collect::<Vec<u32>>(), "every node once");
-        prop_assert_eq!(buckets as usize, masters.len());
+        prop_assert_eq!([buckets as usize, masters.len()], [usize::from(BUCKETS); 2], "no holes");
         for line in view.nodes_text().lines() {
             let fields: Vec<&str> = line.split(' ').collect();
             let node = view.node_of_id(fields[0]).expect("an id of ours");
             prop_assert_eq!(fields[0].len(), 40);
             prop_assert_eq!(fields[2].contains("master"), heads.contains(&node));
             prop_assert_eq!(fields.len() > 8, heads.contains(&node));
-            prop_assert_eq!(fields[3] == "-", heads.contains(&node) || heads.is_empty());
+            prop_assert_eq!(fields[3] == "-", heads.contains(&node));
         }
     }
 }

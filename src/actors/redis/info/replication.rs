@@ -14,7 +14,7 @@ use std::sync::atomic::Ordering::Relaxed;
 enum Role {
     /// With the replicas that are connected.
     Master(Vec<Endpoint>),
-    /// With its master, if it knows one.
+    /// With its master, if it hears one.
     Slave(Option<Endpoint>),
 }
 
@@ -33,7 +33,7 @@ impl Role {
             Some(master) if master.node == shared.node => {
                 Self::Master(nodes.filter(|it| shared.peers.is_connected(it.node)).collect())
             }
-            master => Self::Slave(master),
+            master => Self::Slave(master.filter(|it| shared.health().is_well(it.node))),
         }
     }
 }
