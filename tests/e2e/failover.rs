@@ -13,7 +13,7 @@ use crate::process;
 use crate::resp::Client;
 use crate::scale;
 use crate::stop::Stop;
-use crate::talk::until;
+use crate::talk::{eventually, next, says, until};
 
 #[test]
 fn first_write_after_the_leader_is_killed() {
@@ -75,6 +75,27 @@ fn leads_are_handed_over_under_load_and_nobody_sees_an_error() {
     counting::check(&mut nodes.client(2), &tallies);
     assert!(tallies.iter().all(|tally| tally.operations > 0), "each writer wrote");
     assert!(handed_over >= 8, "only {handed_over} leads were handed over");
+}
+
+#[test]
+fn a_write_is_not_sent_again_for_a_client_whose_time_is_out() {
+    let mut cluster = Cluster::start_plain(gate::half());
+    let leader = cluster.wait_until_settled().group(1).leader.expect("somebody leads");
+    let (node, third) = (leader % NODES + 1, (leader + 1) % NODES + 1);
+    let [mut goes, mut reads, mut stays] = ["goes", "reads", "stays"].map(|name| {
+        let mut client = cluster.client(node);
+        says(&mut client, &format!("CLIENT SETNAME {name}"), "+OK");
+        client
+    });
+    [leader, third].into_iter().for_each(|node| cluster.kill(node));
+    goes.send(b"INCR given-up\r\n").expect("it listens");
+    thread::sleep(Duration::from_secs(1));
+    drop(goes);
+    reads.send_last(b"INCR half-closed\r\n").expect("it listens");
+    cluster.revive(third);
+    assert_eq!(next(&mut reads), ":1");
+    eventually("it has left", || !stays.line("CLIENT LIST").text().contains("name=goes"));
+    says(&mut stays, "INCR given-up", ":1");
 }
 
 fn write_until_ok(nodes: &Nodes, node: u16, key: &str, done: &AtomicBool) {

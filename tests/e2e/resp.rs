@@ -49,6 +49,12 @@ impl Client {
         self.reader.get_mut().write_all(bytes)
     }
 
+    /// The same, and closes its side.
+    pub(crate) fn send_last(&mut self, bytes: &[u8]) -> io::Result<()> {
+        self.send(bytes)?;
+        self.reader.get_ref().shutdown(std::net::Shutdown::Write)
+    }
+
     /// Waits until a reply begins, and reads none of it.
     pub(crate) fn await_reply(&mut self) -> io::Result<()> {
         self.reader.fill_buf().map(drop)

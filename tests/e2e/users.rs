@@ -150,6 +150,16 @@ fn a_node_that_starts_alone_can_be_looked_at_and_stopped() {
     let mut client = until("it listens", || Client::connect(&cluster.plain(1)).ok());
     until("it has read its table", || (!client.line("CLUSTER INFO").is_error()).then_some(()));
     says(&mut client, "CLIENT LIST", "cmd=client|list");
+    // Clients set a connection up only once: it ends, if that cannot be done.
+    let [mut selects, mut listens] =
+        [&b"SELECT 3\r\nPING\r\n"[..], b"SUBSCRIBE news\r\n"].map(|lines| {
+            let mut other =
+                Client::connect_with(&cluster.plain(1), crate::talk::LIMIT).expect("it listens");
+            other.send(lines).expect("it reads");
+            other
+        });
+    assert!(selects.read().expect("a reply").text().starts_with("CLUSTERDOWN"));
+    assert!(selects.closed() && listens.closed());
     client.send(&request(&[b"SHUTDOWN"])).expect("it takes commands");
     crate::process::wait_until_gone(process, crate::talk::LIMIT);
 }

@@ -153,6 +153,8 @@ pub(super) struct Connection {
     tracking: Option<Tracking>,
     is_monitor: bool,
     closing: bool,
+    /// It ends while its client may still be sending.
+    lingers: bool,
     silence: Silence,
     /// READONLY was sent: reads are answered for all groups that have a replica here.
     readonly: bool,
@@ -182,6 +184,7 @@ impl Connection {
             tracking: None,
             is_monitor: false,
             closing: false,
+            lingers: false,
             silence: Silence::default(),
             readonly: false,
             no_touch: false,
@@ -230,7 +233,7 @@ impl Connection {
             self.bring_news(&mut output).await?;
             output.write().await?;
             if trouble.is_some() || self.closing || self.caller.entry.is_killed() {
-                return output.finish(trouble.is_some()).await;
+                return output.finish(trouble.is_some() || self.lingers).await;
             }
             if starved {
                 let is_between = inlet.buffer.is_empty() && decoder.held_bytes() == 0;
@@ -427,16 +430,22 @@ impl Connection {
     ) -> std::io::Result<Reply> {
         let mut alone = Batch::new(start, &self.value_size, 1);
         self.data(&mut alone, command, output).await?;
-        Ok(self.finish(&mut alone.turn, 0).await.into_iter().next().unwrap_or(Reply::Nil))
+        let replies = self.finish(&mut alone.turn, 0, output.given_up()).await;
+        Ok(replies.into_iter().next().unwrap_or(Reply::Nil))
     }
 
     /// The replies to a turn, once there is room for them: for `known` bytes at least.
-    async fn finish(&mut self, turn: &mut Turn, known: usize) -> Few<Reply> {
+    async fn finish(
+        &mut self,
+        turn: &mut Turn,
+        known: usize,
+        given_up: impl Future<Output = ()>,
+    ) -> Few<Reply> {
         if turn.asks_for_values() {
             let likely = self.caller.port.registry.sizes.likely();
             self.answers.hold(turn.string_bytes(&self.value_size, likely).max(known)).await;
         }
-        turn.finish(&self.caller.router, self.caller.mode()).await
+        turn.finish(&self.caller.router, self.caller.mode(), given_up).await
     }
 }
 

@@ -236,6 +236,18 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
         }
     }
 
+    /// Resolves when a client that was waiting for a reply goes: its time is out, and it may send the same again by
+    /// another connection. Who closed its side right behind its commands may still be reading.
+    pub(super) async fn given_up(&mut self) {
+        if !self.has_gone().await {
+            self.gone().await;
+            if self.ahead.bytes() == 0 {
+                return;
+            }
+        }
+        std::future::pending().await
+    }
+
     /// Writes what has gathered, and lets some time pass while a command cannot go on.
     ///
     /// # Errors

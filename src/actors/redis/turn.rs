@@ -257,11 +257,17 @@ impl Turn {
         self.repeatable.binary_search(&place).is_ok()
     }
 
-    /// Sends everything off; the replies, in order. No more commands join it.
-    pub(super) async fn finish(&mut self, router: &Router, mode: Mode) -> Few<Reply> {
+    /// Sends everything off; the replies, in order. No more commands join it. What is held up is not sent again
+    /// once its client has given up.
+    pub(super) async fn finish(
+        &mut self,
+        router: &Router,
+        mode: Mode,
+        given_up: impl Future<Output = ()>,
+    ) -> Few<Reply> {
         let mode = if self.is_forwarded { Mode::Cluster } else { mode };
         let settled = match self.submit(router, mode) {
-            Some(ticket) => ticket.await,
+            Some(ticket) => ticket.until(given_up).await,
             None => Few::new(),
         };
         let mut replies = self.replies(settled, router, mode);

@@ -6,7 +6,7 @@ use crate::limits::UNIT_BYTES_MAX;
 use crate::net::message::{Outcome, Refusal};
 use smallvec::SmallVec;
 use std::cell::{Cell, RefCell};
-use std::future::Future;
+use std::future::{Future, poll_fn};
 use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll, Waker};
@@ -75,6 +75,7 @@ struct State {
     missing: usize,
     waker: Option<Waker>,
     recall: Option<Recall>,
+    is_held_up: bool,
 }
 
 /// Keeps the units of a ticket from being sent any more. What has left may still be carried out.
@@ -102,7 +103,13 @@ pub(super) struct Promise {
 /// A ticket for `units` units and a promise for each.
 pub(super) fn ticket(units: usize) -> (Ticket, impl Iterator<Item = Promise>) {
     let settled = std::iter::repeat_with(|| None).take(units).collect();
-    let state = Rc::new(RefCell::new(State { settled, missing: units, waker: None, recall: None }));
+    let state = Rc::new(RefCell::new(State {
+        settled,
+        missing: units,
+        waker: None,
+        recall: None,
+        is_held_up: false,
+    }));
     let ticket = Ticket(state.clone());
     (ticket, (0..units).map(move |position| Promise { state: state.clone(), position }))
 }
@@ -111,6 +118,23 @@ impl Ticket {
     /// Lets its units be recalled by this.
     pub fn heed(&self, recall: Recall) {
         self.0.borrow_mut().recall = Some(recall);
+    }
+
+    /// The outcomes; when `given_up` resolves the units are recalled. That is looked at only once they are held up,
+    /// so it costs nothing else.
+    pub async fn until(mut self, given_up: impl Future<Output = ()>) -> SmallVec<[Settled; 1]> {
+        let mut given_up = std::pin::pin!(given_up);
+        let mut is_watched = true;
+        poll_fn(|context| {
+            let settled = Pin::new(&mut self).poll(context);
+            let watches = is_watched && settled.is_pending() && self.0.borrow().is_held_up;
+            if watches && given_up.as_mut().poll(context).is_ready() {
+                is_watched = false;
+                self.0.borrow_mut().recall.get_or_insert_default().pull();
+            }
+            settled
+        })
+        .await
     }
 
     /// Ends the wait if any unit is settled so by now. Those that are not settled are recalled, and what becomes of
@@ -127,6 +151,14 @@ impl Ticket {
 impl Promise {
     pub(super) fn is_recalled(&self) -> bool {
         self.state.borrow().recall.as_ref().is_some_and(|recall| recall.0.get())
+    }
+
+    /// Its unit takes longer than units do.
+    pub(super) fn hold_up(&self) {
+        let mut state = self.state.borrow_mut();
+        if !std::mem::replace(&mut state.is_held_up, true) {
+            state.waker.iter().for_each(Waker::wake_by_ref);
+        }
     }
 
     /// Puts the outcome in.

@@ -32,7 +32,7 @@ impl Connection {
         if (login.is_on_probation() || !login.is_in() && found.spec().is(flag::NO_AUTH))
             && let Err(error) = Box::pin(self.wait_for_users(found, batch.start)).await
         {
-            return Ok(Err(error));
+            return Box::pin(self.turn_away(found, error, batch, output)).await.map(Err);
         }
         let debugging = self.refuse_debugging(found, words);
         Ok(self
@@ -40,6 +40,27 @@ impl Connection {
             .and_then(|()| self.may_ask(found))
             .and(debugging)
             .map(|()| self.show(found, words)))
+    }
+
+    /// The node cannot tell yet who may do what. Clients set a connection up once, and do it again only on a new one:
+    /// ioredis would go on in database 0; Lettuce and go-redis would hear nothing, and ioredis ends at such an error.
+    async fn turn_away<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        found: Resolved,
+        error: ReplyError,
+        batch: &mut Batch,
+        output: &mut Output<'_, S>,
+    ) -> io::Result<ReplyError> {
+        match found.command.id {
+            _ if self.transaction.is_open() => {}
+            Name::Select => self.send_away(),
+            Name::Subscribe | Name::PSubscribe | Name::SSubscribe => {
+                self.flush(batch, output).await?;
+                return Err(self.hang_up(&error, output).await);
+            }
+            _ => {}
+        }
+        Ok(error)
     }
 
     /// `redis-cli --ldb` overlooks that SCRIPT DEBUG is refused, and sends a script of which its user expects that

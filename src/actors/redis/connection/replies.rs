@@ -33,7 +33,7 @@ impl Connection {
         let recent = &self.caller.port.registry.sizes.recent;
         let asking = batch.pending.iter().filter(|pending| !pending.is_queued);
         let known = asking.map(|pending| recent.bytes(pending.words())).sum();
-        let mut replies = self.finish(&mut batch.turn, known).await;
+        let mut replies = self.finish(&mut batch.turn, known, output.given_up()).await;
         for round in batch.rounds.drain(..) {
             replies.push(Reply::Integer(round.count().await));
         }
@@ -90,8 +90,8 @@ impl Connection {
                 continue;
             }
             self.count_errors(&pending, &reply);
-            if let Reply::Error(error) = &reply {
-                self.closing |= sentinel::sends_away(&self.caller, error);
+            if matches!(&reply, Reply::Error(error) if sentinel::sends_away(&self.caller, error)) {
+                self.send_away();
             }
             let bytes = value_bytes(&reply, pending.is(Name::MGet));
             largest = largest.max(bytes);
@@ -114,6 +114,23 @@ impl Connection {
         Ok(())
     }
 
+    /// The connection ends behind the replies of this turn, which the client has to get: it would send again what is
+    /// not answered.
+    pub(super) fn send_away(&mut self) {
+        (self.closing, self.lingers) = (true, true);
+    }
+
+    /// Writes what was answered before; the connection ends in place of this error.
+    pub(super) async fn hang_up<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        error: &ReplyError,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Error {
+        tallies::refused(&error.code);
+        tracing::debug!(client = %self.caller.entry.address, "a client is let go: {error}");
+        output.write().await.err().unwrap_or_else(|| std::io::ErrorKind::ConnectionAborted.into())
+    }
+
     /// Asks anew, and alone, for a reply; `None` if the command is no matter of keys.
     pub(super) async fn repeat<S: AsyncRead + AsyncWrite + Unpin>(
         &mut self,
@@ -127,7 +144,7 @@ impl Connection {
             Ok(Parsed::Split(split)) => self.split(&mut alone, split, output).await?,
             _ => return Ok(None),
         }
-        Ok(self.finish(&mut alone.turn, 0).await.pop())
+        Ok(self.finish(&mut alone.turn, 0, output.given_up()).await.pop())
     }
 
     /// By which words the reply to a command can be told at any size.

@@ -7,7 +7,6 @@ use super::{Batch, Connection, Inlet};
 use crate::actors::redis::output::Output;
 use crate::actors::redis::registry::{Blocked, Unblocked};
 use crate::actors::router::Mode;
-use crate::actors::tallies;
 use crate::kv::parse::resolve;
 use crate::kv::{Command, Reply, ReplyError, Words};
 use crate::net::message::{Outcome, UnitId};
@@ -142,10 +141,7 @@ impl Connection {
         if self.caller.mode() == Mode::Here || !error.is_unanswered() {
             return Ok(reply);
         }
-        tallies::refused(&error.code);
-        tracing::debug!(client = %self.caller.entry.address, "a client that waits is let go: {error}");
-        output.write().await?;
-        Err(io::ErrorKind::ConnectionAborted.into())
+        Err(self.hang_up(error, output).await)
     }
 
     /// Carries the command out once. The router may hold it for a whole election, so it is recalled
@@ -160,7 +156,7 @@ impl Connection {
         let mut alone = Batch::new(start, &self.value_size, 1);
         self.data(&mut alone, Command::Words(words.clone()), output).await?;
         let recall = alone.turn.attempt(name);
-        let mut replies = std::pin::pin!(self.finish(&mut alone.turn, 0));
+        let mut replies = std::pin::pin!(self.finish(&mut alone.turn, 0, std::future::pending()));
         let replies = tokio::select! {
             biased;
             replies = &mut replies => replies,

@@ -12,6 +12,8 @@ use std::time::Duration;
 
 /// How often waiting units are looked through.
 const SWEEP: Duration = Duration::from_millis(20);
+/// After so long a unit counts as held up, milliseconds: few clients have a shorter time-out.
+const SLOW_MILLIS: u64 = 50;
 /// The pause after a panic of the sweep.
 const SWEEP_PANICKED: Duration = Duration::from_secs(1);
 /// A forwarded unit without an answer is sent again after this long, milliseconds.
@@ -97,6 +99,12 @@ impl Inner {
             if now >= flight.deadline {
                 late.push(*id);
                 continue;
+            }
+            if let Sink::Asker(promise) = &flight.sink
+                && !flight.is_read
+                && flight.has_waited(SLOW_MILLIS, now)
+            {
+                promise.hold_up();
             }
             match flight.place {
                 Place::Waiting(at) if now >= at || self.has_new_leader(*id) => due.push(*id),
