@@ -177,6 +177,18 @@ fn values_go_to_redis_and_back() {
 }
 
 #[test]
+fn a_dump_may_be_larger_than_a_value() {
+    let cluster = Cluster::start_plain(gate::half());
+    let mut ours = client(&cluster.plain(1));
+    let element = "e".repeat(5 << 20);
+    assert_eq!(ours.command(&["RPUSH", "list", &element, &element]).text(), "2");
+    let Reply::Bulk(dump) = ours.line("DUMP list") else { panic!("no dump") };
+    assert!(dump.len() > 8 << 20);
+    assert!(ours.try_command(&[b"restore", b"copy", b"0", &dump]).expect("a reply").is_ok());
+    assert!(ours.line("LINDEX copy 1").text() == element);
+}
+
+#[test]
 fn a_dump_file_is_imported() {
     let Some(redis) = Redis::start() else { return };
     let mut theirs = client(&redis.address);

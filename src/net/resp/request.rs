@@ -43,7 +43,7 @@ const LENGTH_MAX: usize = 512 * 1024 * 1024;
 /// What a connection may send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limits {
-    /// The largest argument, bytes.
+    /// The largest argument, bytes; but for what RESTORE is given, which is a whole collection.
     pub bulk_bytes_max: usize,
     /// All arguments of one request together, bytes, with a small charge for each.
     pub request_bytes_max: usize,
@@ -300,7 +300,7 @@ impl Decoder {
         if length > BULK_BYTES_UNAUTHENTICATED_MAX && !self.limits.authenticated {
             return Err(ProtocolError::BulkUnauthenticated);
         }
-        if length > self.limits.bulk_bytes_max {
+        if length > self.limits.bulk_bytes_max && !self.is_at_dump(buffer) {
             return Err(ProtocolError::Oversized { limit: self.limits.bulk_bytes_max });
         }
         self.cost_bytes += length + ARGUMENT_COST_BYTES;
@@ -317,6 +317,14 @@ impl Decoder {
             }
         }
         Ok(Some(length))
+    }
+
+    /// Whether the next argument is the third of RESTORE.
+    fn is_at_dump(&self, buffer: &[u8]) -> bool {
+        let uncut = self.ranges.first().map(|(start, length)| &buffer[*start..start + length]);
+        let name = self.arguments.first().map(|name| &name[..]).or(uncut);
+        self.arguments.len() + self.ranges.len() == 3
+            && name.is_some_and(|name| name.eq_ignore_ascii_case(b"restore"))
     }
 
     /// The header line at `position`, without its end; as in Redis, it ends with a carriage return and
