@@ -9,10 +9,13 @@ use super::supervision::guarded;
 use super::viewed::Viewed;
 use crate::kv::{Cut, Machine, Saved};
 use crate::net::message::SavedPiece;
+use bytes::Bytes;
 use std::time::Duration;
 
-/// Bytes of a piece; a larger element goes alone.
+/// Bytes of a piece, about.
 const PIECE_BYTES: usize = 1024 * 1024;
+/// A large element is cut: a piece has to come through a slow link in time.
+const PIECE_BYTES_MAX: usize = 2 * PIECE_BYTES;
 /// Whoever fetches a backup may be away for so long. Its view keeps old rows alive.
 const PATIENCE: Duration = Duration::from_secs(300);
 
@@ -54,8 +57,12 @@ fn read(
             return true;
         }
         goes_on = cut == Cut::Value;
-        let piece = SavedPiece::Keys { bytes: std::mem::take(bytes).into(), goes_on };
-        let is_wanted = reader.put(piece, PATIENCE);
+        let (mut rest, mut is_wanted) = (Bytes::from(std::mem::take(bytes)), true);
+        while is_wanted && !rest.is_empty() {
+            let bytes = rest.split_to(rest.len().min(PIECE_BYTES_MAX));
+            let goes_on = goes_on || !rest.is_empty();
+            is_wanted = reader.put(SavedPiece::Keys { bytes, goes_on }, PATIENCE);
+        }
         pace.begin();
         is_wanted
     });

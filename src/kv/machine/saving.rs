@@ -117,7 +117,9 @@ impl Machine {
             out.writer.database(number);
             *database = Some(number);
         }
-        let deadline = held.deadline.map(|at| at.0.saturating_add_signed(-out.ahead));
+        // It is read with a sign.
+        let latest = i64::MAX.unsigned_abs();
+        let deadline = held.deadline.map(|at| at.0.saturating_add_signed(-out.ahead).min(latest));
         self.dump_key(rows, home, (key, deadline), held, out).map(|()| true)
     }
 }

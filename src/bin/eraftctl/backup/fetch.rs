@@ -51,7 +51,9 @@ impl Fetches {
     /// Whether the nodes still keep the moment, which is a recent one then.
     pub(super) async fn can_go_on(&self) -> bool {
         for fetch in &self.0 {
-            if let Err(_) | Ok(SavedPiece::Unknown | SavedPiece::Failed(_)) = fetch.ask().await {
+            if let Err(_) | Ok(SavedPiece::Unknown | SavedPiece::Failed(_)) =
+                fetch.ask(ANSWER).await
+            {
                 return false;
             }
         }
@@ -121,7 +123,7 @@ impl Fetch {
             match timeout(REMINDER, &mut turn).await {
                 Ok(output) => return output,
                 // It tells the same piece again. If it is gone, the next question shows that.
-                Err(_) => drop(self.ask().await),
+                Err(_) => drop(self.ask(ANSWER).await),
             }
         }
     }
@@ -132,11 +134,11 @@ impl Fetch {
     }
 
     /// What the node says of the next piece, or why it says nothing.
-    async fn ask(&self) -> Result<SavedPiece, String> {
+    async fn ask(&self, within: Duration) -> Result<SavedPiece, String> {
         let Self { group, name, number, .. } = *self;
         let plan = (number == 0).then(|| self.plan.clone());
         let request = codec::encode(&AdminRequest::Saved { group, name, number, plan });
-        let frame = self.node.request(request, ANSWER).await.map_err(|error| error.to_string())?;
+        let frame = self.node.request(request, within).await.map_err(|error| error.to_string())?;
         Ok(match codec::decode(&frame) {
             Ok(AdminResponse::Saved(piece)) => piece,
             Ok(AdminResponse::Failed(why)) => SavedPiece::Failed(why),
@@ -148,7 +150,8 @@ impl Fetch {
     async fn piece(&self) -> Result<SavedPiece, Trouble> {
         let (mut heard, mut told) = (Instant::now(), false);
         loop {
-            let why = match self.ask().await {
+            // Longer each time: the link may be slow.
+            let why = match self.ask(ANSWER + heard.elapsed()).await {
                 Ok(SavedPiece::Later) => {
                     heard = Instant::now();
                     continue;

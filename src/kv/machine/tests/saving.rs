@@ -24,3 +24,16 @@ fn a_backup_of_which_one_piece_was_not_taken_never_ends_well() {
         assert_eq!(save(refused), (refused, false));
     }
 }
+
+#[test]
+fn idle_consumers_are_no_single_piece() {
+    let mut replica = Replica::new();
+    replica.run(words("XGROUP CREATE stream g 0 MKSTREAM"));
+    (0..100).for_each(|n| drop(replica.run(words(&format!("XGROUP CREATECONSUMER stream g {n}")))));
+    let mut largest = 0;
+    let saved = replica.machine.save(&replica.rows, 0, &BTreeMap::new(), &mut |bytes, _| {
+        largest = largest.max(std::mem::take(bytes).len());
+        true
+    });
+    assert!(saved.unwrap().is_some() && largest < 100, "{largest}");
+}

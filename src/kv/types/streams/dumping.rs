@@ -81,6 +81,9 @@ fn dump_group(
             out.writer.owned(id);
             Ok(out.goes_on())
         })?;
+        if !out.goes_on() {
+            break;
+        }
     }
     Ok(())
 }
