@@ -11,6 +11,10 @@ const PAUSE: Duration = Duration::from_secs(10);
 pub(crate) struct Seldom(Mutex<(Option<Instant>, u64)>);
 
 impl Seldom {
+    pub(crate) const fn new() -> Self {
+        Self(Mutex::new((None, 0)))
+    }
+
     /// It has happened again. `Some` if it is to be said now, with how often it went unsaid before.
     pub(crate) fn again(&self) -> Option<u64> {
         self.at(Instant::now())

@@ -6,7 +6,8 @@ use crate::ids::GroupId;
 use crate::kv::Reply;
 use crate::kv::migration::drive::{Errand, Heard, Word};
 use crate::kv::migration::{MoveAnswer, MoveAsk, MoveRecord, MoveReply};
-use crate::net::message::{Outcome, Work};
+use crate::net::message::{Outcome, Refusal, Work};
+use crate::net::seldom::Seldom;
 
 /// Asks the source; `None` if it did not answer.
 pub(super) async fn ask(router: &Router, source: GroupId, question: MoveAsk) -> Option<MoveAnswer> {
@@ -51,6 +52,13 @@ pub(super) async fn submit(
 ) -> Option<Vec<Reply>> {
     match router.submit([(Target::Group(group), work)], mode).await.pop()?.outcome {
         Outcome::Done(replies) => Some(replies),
+        Outcome::NotDone(Refusal::TooLarge) => {
+            static TOO_LARGE: Seldom = Seldom::new();
+            if TOO_LARGE.again().is_some() {
+                tracing::error!(%group, "a row is too large for a move; see docs/resources.md for what makes one");
+            }
+            None
+        }
         Outcome::NotDone(_) | Outcome::Unknown => None,
     }
 }

@@ -10,6 +10,7 @@ use crate::codec;
 use crate::ids::{GroupId, NodeId, Term};
 use crate::limits;
 use crate::net::message::{PeerMessage, SnapshotFrame};
+use crate::net::quic::SendError;
 use crate::net::wire::Lane;
 use crate::raft::SnapshotMeta;
 use crate::store::state::{Chunk, next_chunk};
@@ -199,6 +200,12 @@ impl Transfer {
     async fn send(&self, sending: &mut Sending, frame: &SnapshotFrame) {
         let sent = self.shared.peers.send_bulk(self.peer, codec::encode(frame));
         let sent = tokio::time::timeout(limits::SNAPSHOT_VIEW_KEPT, sent).await;
+        if let Ok(Err(SendError::TooLong)) = sent {
+            tracing::error!(
+                group = %self.group, peer = %self.peer,
+                "a row is too large for a snapshot; see docs/resources.md for what makes one"
+            );
+        }
         if !matches!(sent, Ok(Ok(()))) {
             sending.link(self.shared.peers.is_connected(self.peer));
         }
