@@ -625,6 +625,17 @@ fn on_a_full_disk_scripts_run_while_all_replicas_can_be_told_and_some_room_is_le
 }
 
 #[test]
+fn no_command_gets_into_an_entry_of_a_level_that_does_not_know_it() {
+    for (level, is_taken) in [(3, false), (4, true)] {
+        let mut bench = Bench::new();
+        bench.driver.set_level(level);
+        let before = bench.driver.status().last;
+        bench.send(1, Command::Script(ScriptCommand::Load(Bytes::new())));
+        assert_eq!(bench.driver.status().last > before, is_taken);
+    }
+}
+
+#[test]
 fn on_a_full_disk_little_is_on_its_way_at_a_time() {
     let mut bench = Bench::new();
     bench.handle(Event::Disk(Fullness::Low));

@@ -16,8 +16,6 @@ use std::collections::BTreeMap;
 use std::pin::pin;
 use std::time::Duration;
 
-/// Up to this feature level, clients see to it themselves that the cluster knows their commands.
-const CHECKED_BY_CLIENTS: u32 = 6;
 /// A frame, but for the wrapping of all outcomes.
 const REPLIES_BYTES_MAX: usize = limits::FRAME_BYTES_MAX - 64 * limits::PIPELINE_COMMANDS_MAX;
 /// What is settled waits so long for the rest: less than a client does, which asks again for that alone. So a
@@ -53,7 +51,7 @@ async fn answer(router: &Router, asks: Vec<Ask>, recall: &Recall) -> AdminRespon
         };
         // A node that does not know a command would stop at it. And those of a new cluster may hear of its level
         // after the client has.
-        if !router.has(&ask.command).await && !ask.command.is_known(CHECKED_BY_CLIENTS) {
+        if !router.has(&ask.command).await {
             let text = "the cluster does not have this command before `eraftctl upgrade`";
             return AdminResponse::Failed(text.into());
         }

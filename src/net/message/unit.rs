@@ -175,6 +175,11 @@ impl Work {
         matches!(self, Work::Steps(steps) if steps.iter().any(MoveRecord::is_awaited))
     }
 
+    /// Whether all nodes of a cluster of this feature level know its commands.
+    pub(crate) fn is_known(&self, level: u32) -> bool {
+        !matches!(self, Work::Keys(asks) if asks.iter().any(|ask| !ask.command.is_known(level)))
+    }
+
     /// Whether it names the moment for which others wait.
     #[must_use]
     pub fn is_moment(&self) -> bool {

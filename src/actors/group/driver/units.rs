@@ -70,6 +70,9 @@ impl Driver {
                     self.hold(hold, now);
                 }
                 self.reads.gather(ConfirmedRead { to: from, unit: unit.id, work: unit.work });
+            } else if !unit.work.is_known(self.level) {
+                // Its node has heard of an upgrade before this one. A replica would stop at it, or do half of it.
+                refuse(from, &unit, Refusal::Busy, out);
             } else if self.disk.is_low() && self.kind.grows(&unit.work, tells_scripts) {
                 refuse(from, &unit, Refusal::DiskLow, out);
             } else {
