@@ -2,6 +2,7 @@
 
 mod alike;
 mod budget;
+mod closed;
 mod combined;
 mod counters;
 mod databases;
