@@ -10,6 +10,8 @@ use crate::net::resp::RespVersion;
 use crate::shard::{Address, ClusterView, Endpoint, SlotRange, Traffic};
 use std::time::{Duration, Instant};
 
+/// Every offset of replication. Lettuce reads from no replica that says 0.
+pub(super) const OFFSET: i64 = 1;
 /// How long a client waits for a bucket that is on its way from one group to another. That takes some
 /// milliseconds, unless something is wrong.
 const ON_ITS_WAY: Duration = Duration::from_millis(1_500);
@@ -167,7 +169,7 @@ pub(super) fn shards(view: &ClusterView) -> Reply {
                 (text("ip"), text(&node.endpoint.host)),
                 (text("endpoint"), text(&node.endpoint.host)),
                 (text("role"), text(node.role)),
-                (text("replication-offset"), Reply::Integer(0)),
+                (text("replication-offset"), Reply::Integer(OFFSET)),
                 (text("health"), text(node.health)),
             ])
         });

@@ -1,10 +1,10 @@
 //! ROLE and INFO's section `replication`. A cluster port is what CLUSTER NODES says. A plain port is a master without
 //! replicas: clients follow those that INFO names (nchan does), and would find more masters. There is no stream of
-//! bytes, so all offsets are 0.
+//! bytes, so offsets stand still.
 
 use super::sections::Lines;
 use crate::actors::redis::caller::Caller;
-use crate::actors::redis::cluster;
+use crate::actors::redis::cluster::{self, OFFSET};
 use crate::actors::shared::Shared;
 use crate::ids::NodeId;
 use crate::kv::Reply;
@@ -40,15 +40,20 @@ impl Role {
 
 /// ROLE.
 pub(in crate::actors::redis) fn role(caller: &Caller) -> Reply {
+    let offset = Reply::Integer(offset(caller));
     Reply::Array(match Role::of(caller) {
-        Role::Master(_) => vec![Reply::text("master"), Reply::Integer(0), Reply::Array(Vec::new())],
+        Role::Master(_) => vec![Reply::text("master"), offset, Reply::Array(Vec::new())],
         Role::Slave(master) => {
             let (host, port) = address(master.as_ref());
             let state = if master.is_some() { "connected" } else { "connect" };
             let [role, host, state] = ["slave", host, state].map(Reply::text);
-            vec![role, host, Reply::Integer(port.into()), state, Reply::Integer(0)]
+            vec![role, host, Reply::Integer(port.into()), state, offset]
         }
     })
+}
+
+fn offset(caller: &Caller) -> i64 {
+    if caller.port.kind.is_cluster() { OFFSET } else { 0 }
 }
 
 pub(super) fn section(caller: &Caller, out: &mut Lines) {
@@ -62,9 +67,9 @@ pub(super) fn section(caller: &Caller, out: &mut Lines) {
     out.add("master_replid", format!("{:0>40}", cluster.unwrap_or_default()));
     out.add("master_replid2", "0".repeat(40));
     out.add("second_repl_offset", -1);
+    out.add("master_repl_offset", offset(caller));
     out.each(
-        "master_repl_offset repl_backlog_active repl_backlog_size repl_backlog_first_byte_offset \
-         repl_backlog_histlen",
+        "repl_backlog_active repl_backlog_size repl_backlog_first_byte_offset repl_backlog_histlen",
         0,
     );
     out.add("lease_reads", if shared.requests.on_leases.load(Relaxed) { "on" } else { "off" });
@@ -78,7 +83,7 @@ fn as_master(shared: &Shared, replicas: &[Endpoint], out: &mut Lines) {
         let lag = silent_seconds(shared, *node);
         out.add(
             &format!("slave{place}"),
-            format!("ip={host},port={port},state=online,offset=0,lag={lag}"),
+            format!("ip={host},port={port},state=online,offset={OFFSET},lag={lag}"),
         );
     }
 }
@@ -90,10 +95,10 @@ fn as_slave(shared: &Shared, master: Option<&Endpoint>, out: &mut Lines) {
     out.add("master_port", port);
     out.add("master_link_status", if master.is_some() { "up" } else { "down" });
     out.add("master_last_io_seconds_ago", master.map_or(-1, |it| silent_seconds(shared, it.node)));
-    out.each(
-        "master_sync_in_progress slave_read_repl_offset slave_repl_offset connected_slaves",
-        0,
-    );
+    out.add("master_sync_in_progress", 0);
+    out.add("slave_read_repl_offset", OFFSET);
+    out.add("slave_repl_offset", OFFSET);
+    out.add("connected_slaves", 0);
     out.add("slave_priority", 100);
     out.each("slave_read_only replica_announced", 1);
 }
