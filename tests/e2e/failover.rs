@@ -88,7 +88,7 @@ fn a_write_is_not_sent_again_for_a_client_whose_time_is_out() {
         client
     });
     [leader, third].into_iter().for_each(|node| cluster.kill(node));
-    goes.send(b"INCR given-up\r\n").expect("it listens");
+    goes.send(b"INCR given-up\r\nPUBLISH parts turns\r\nINCR given-up\r\n").expect("it listens");
     thread::sleep(Duration::from_secs(1));
     drop(goes);
     reads.send_last(b"INCR half-closed\r\n").expect("it listens");

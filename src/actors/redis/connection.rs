@@ -431,6 +431,7 @@ impl Connection {
         let mut alone = Batch::new(start, &self.value_size, 1);
         self.data(&mut alone, command, output).await?;
         let replies = self.finish(&mut alone.turn, 0, output.given_up()).await;
+        output.end_if_given_up().await?;
         Ok(replies.into_iter().next().unwrap_or(Reply::Nil))
     }
 

@@ -48,6 +48,8 @@ pub(super) struct Output<'a, S> {
     pub(super) holds_requests: bool,
     registry: Arc<Registry>,
     patience: Duration,
+    /// [`Output::given_up`] has resolved.
+    has_given_up: bool,
 }
 
 impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
@@ -62,6 +64,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
             holds_requests: false,
             registry,
             patience: PATIENCE,
+            has_given_up: false,
         }
     }
 
@@ -241,11 +244,23 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
     pub(super) async fn given_up(&mut self) {
         if !self.has_gone().await {
             self.gone().await;
-            if self.ahead.bytes() == 0 {
-                return;
-            }
+            self.has_given_up = self.ahead.bytes() == 0;
         }
-        std::future::pending().await
+        if !self.has_given_up {
+            std::future::pending().await
+        }
+    }
+
+    /// Nothing is done behind what may have been recalled.
+    ///
+    /// # Errors
+    /// When the client has given up.
+    pub(super) async fn end_if_given_up(&mut self) -> io::Result<()> {
+        if self.has_given_up {
+            self.write().await?;
+            return Err(io::ErrorKind::ConnectionAborted.into());
+        }
+        Ok(())
     }
 
     /// Writes what has gathered, and lets some time pass while a command cannot go on.

@@ -152,9 +152,14 @@ impl Connection {
         Ok(())
     }
 
-    /// Clients give up when their password is refused, and try again when a node is down.
-    fn if_sure(&self, refusal: ReplyError) -> ReplyError {
-        if standing::knows_users(&self.shared) { refusal } else { self.users_unknown() }
+    /// Clients give up when their password is refused, and try again when a node is down. Envoy reads no reply to
+    /// AUTH, and tries again only on a new connection.
+    fn if_sure(&mut self, refusal: ReplyError) -> ReplyError {
+        if standing::knows_users(&self.shared) {
+            return refusal;
+        }
+        self.send_away();
+        self.users_unknown()
     }
 }
 

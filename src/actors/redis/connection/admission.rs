@@ -1,5 +1,6 @@
 //! What each command goes through before it is carried out.
 
+use super::waits::HALF_CLOSED;
 use super::{Batch, Connection};
 use crate::actors::redis::output::Output;
 use crate::actors::redis::{audit, redacted};
@@ -30,7 +31,7 @@ impl Connection {
         self.follow_policy();
         let login = &self.caller.login;
         if (login.is_on_probation() || !login.is_in() && found.spec().is(flag::NO_AUTH))
-            && let Err(error) = Box::pin(self.wait_for_users(found, batch.start)).await
+            && let Err(error) = Box::pin(self.await_users(found, batch.start, output)).await?
         {
             return Box::pin(self.turn_away(found, error, batch, output)).await.map(Err);
         }
@@ -40,6 +41,24 @@ impl Connection {
             .and_then(|()| self.may_ask(found))
             .and(debugging)
             .map(|()| self.show(found, words)))
+    }
+
+    /// Not for a client that gives up meanwhile: it may send the same to another node.
+    async fn await_users<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        found: Resolved,
+        began: Instant,
+        output: &mut Output<'_, S>,
+    ) -> io::Result<Result<(), ReplyError>> {
+        let given_up = async {
+            tokio::time::sleep(HALF_CLOSED).await;
+            output.given_up().await;
+        };
+        tokio::select! {
+            biased;
+            known = self.wait_for_users(found, began) => Ok(known),
+            () = given_up => Err(io::ErrorKind::ConnectionAborted.into()),
+        }
     }
 
     /// The node cannot tell yet who may do what. Clients set a connection up once, and do it again only on a new one:
@@ -53,7 +72,7 @@ impl Connection {
     ) -> io::Result<ReplyError> {
         match found.command.id {
             _ if self.transaction.is_open() => {}
-            Name::Select => self.send_away(),
+            Name::Select | Name::ReadOnly => self.send_away(),
             Name::Subscribe | Name::PSubscribe | Name::SSubscribe => {
                 self.flush(batch, output).await?;
                 return Err(self.hang_up(&error, output).await);

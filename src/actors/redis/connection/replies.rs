@@ -111,7 +111,7 @@ impl Connection {
             self.answers.answered();
         }
         batch.turn = Turn::new(&self.value_size, 1);
-        Ok(())
+        output.end_if_given_up().await
     }
 
     /// The connection ends behind the replies of this turn, which the client has to get: it would send again what is

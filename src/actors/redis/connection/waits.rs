@@ -20,7 +20,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 const PAUSE: Duration = Duration::from_millis(100);
 /// A client may close its side right behind a command, and still read the reply. Once the command has
 /// been held up for so long, a closed side means that it has gone.
-const HALF_CLOSED: Duration = Duration::from_millis(100);
+pub(super) const HALF_CLOSED: Duration = Duration::from_millis(100);
 /// The leader ends a wait in time, but a new one begins it anew: so much later it is ended here.
 const OVERDUE: Duration = Duration::from_millis(100);
 /// A clock that is so near to what most nodes take for the time is right, milliseconds.
