@@ -6,7 +6,6 @@
 //! its connections and never asks again; redis-py gives up without its retries.
 
 use crate::ids::{Bucket, ClusterId, GroupId, NodeId, Term};
-use crate::raft::quorum::majority;
 use crate::shard::address::Address;
 use crate::shard::owners::{Bounds, BucketRange};
 use crate::shard::table::{NodeInfo, Table};
@@ -132,7 +131,7 @@ impl ClusterView {
             let replicas = &self.table.groups.get(&group)?.replicas;
             let is_heard = |node: &NodeId| self.alive.contains(node);
             let heard = replicas.iter().copied().filter(is_heard).count();
-            let can_elect = heard >= majority(replicas.len());
+            let can_elect = 2 * heard > replicas.len();
             replicas.iter().copied().find(|node| is_heard(node) == can_elect)
         })
     }
