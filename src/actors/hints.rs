@@ -2,7 +2,7 @@
 //! away. Of what is heard about a bucket the highest epoch is right.
 
 use crate::ids::{Bucket, Epoch, GroupId};
-use crate::shard::{Actual, BucketRange, Owner, Table};
+use crate::shard::{Actual, Table};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock};
@@ -49,22 +49,17 @@ impl Hints {
     /// The table as it will be. Clients that are told of a move look at once where the bucket is now.
     pub(crate) fn laid_over(&self, mut table: Arc<Table>) -> Arc<Table> {
         let buckets = self.buckets.read().unwrap_or_else(PoisonError::into_inner);
-        let mut runs: Vec<(BucketRange, Owner)> = Vec::new();
-        for (&bucket, &(epoch, group)) in buckets.iter() {
-            let is_there = group != GroupId::CONFIG && table.groups.contains_key(&group);
-            if !is_there || is_known(&table, bucket, epoch) {
-                continue;
-            }
-            let owner = Owner { actual: Some(Actual { group, epoch }), ..table.owners.get(bucket) };
-            match runs.last_mut() {
-                Some((range, its)) if *its == owner && range.last.0 + 1 == bucket.0 => {
-                    range.last = bucket;
+        let is_news = |(bucket, (epoch, group)): &(&Bucket, &(Epoch, GroupId))| {
+            let is_there = *group != GroupId::CONFIG && table.groups.contains_key(group);
+            is_there && !is_known(&table, **bucket, *epoch)
+        };
+        let news: Vec<_> = buckets.iter().filter(is_news).collect();
+        if !news.is_empty() {
+            Arc::make_mut(&mut table).owners.change(|owners| {
+                for (bucket, &(epoch, group)) in news {
+                    owners[usize::from(bucket.0)].actual = Some(Actual { group, epoch });
                 }
-                _ => runs.push((BucketRange { first: bucket, last: bucket }, owner)),
-            }
-        }
-        for (range, owner) in runs {
-            Arc::make_mut(&mut table).owners.set(range, owner);
+            });
         }
         table
     }
@@ -88,7 +83,7 @@ fn is_known(table: &Table, bucket: Bucket, epoch: Epoch) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::local_plan;
+    use crate::shard::{BucketRange, Owner, local_plan};
 
     fn table() -> Table {
         Table::found(&local_plan(1, 2)).unwrap()

@@ -85,9 +85,10 @@ pub(super) fn topology(look: &Look, table: &Table, counts: &Counts) -> Topology 
     let (health, replicas) = (look.health(), replicas(look));
     let members = |group| members(look, table, &replicas, group);
     let (config, data): (Vec<_>, Vec<_>) = look.status.groups.iter().partition(|one| one.id == 0);
+    let owned = table.owners.by_group(Bounds::Actual);
     let shard_groups = data.into_iter().map(|group| ShardGroup {
         group_id: group.id,
-        shards: shards(table, group, health.spare(GroupId(group.id)).is_some(), counts),
+        shards: shards(table, &owned, group, health.spare(GroupId(group.id)).is_some(), counts),
         members: members(group),
     });
     let config_num = table.version.0;
@@ -148,7 +149,13 @@ fn members(look: &Look, table: &Table, replicas: &Replicas<'_>, group: &Group) -
     Members { nodes, leader_id: group.leader.unwrap_or(0), total_storage }
 }
 
-fn shards(table: &Table, group: &Group, serves: bool, counts: &Counts) -> Vec<Shard> {
+fn shards(
+    table: &Table,
+    owned: &BTreeMap<GroupId, Vec<BucketRange>>,
+    group: &Group,
+    serves: bool,
+    counts: &Counts,
+) -> Vec<Shard> {
     let shard = |bucket| {
         let state = match table.owners.get(bucket).desired {
             _ if !serves => "Unavailable",
@@ -159,8 +166,8 @@ fn shards(table: &Table, group: &Group, serves: bool, counts: &Counts) -> Vec<Sh
         let bytes = keys.map(|keys| share_of(group.bytes, keys, group.keys));
         Shard { shard_id: bucket, group_id: group.id, state, keys, bytes }
     };
-    let owned = table.owners.ranges_of(GroupId(group.id), Bounds::Actual);
-    owned.into_iter().flat_map(BucketRange::buckets).map(shard).collect()
+    let ranges = owned.get(&GroupId(group.id)).into_iter().flatten();
+    ranges.flat_map(|range| range.buckets()).map(shard).collect()
 }
 
 fn rfc3339(time: UnixMillis) -> String {

@@ -4,7 +4,7 @@ use super::count::{Counts, share_of};
 use super::said::Said;
 use crate::ids::{Bucket, GroupId, NodeId};
 use crate::limits::BUCKETS;
-use crate::shard::{BucketRange, GroupInfo, Table};
+use crate::shard::{Bounds, BucketRange, GroupInfo, Table};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -120,6 +120,11 @@ impl Document {
             one.buckets = one.range.to_string();
             one.bucket_count = one.range.count();
         }
+        let counts = after.owners.counts(Bounds::Desired);
+        let share = |group: GroupId| Share {
+            group: group.0,
+            buckets: counts.get(&group).map_or(0, |n| *n),
+        };
         Self {
             dry_run,
             planned_on: before.version.0,
@@ -130,10 +135,7 @@ impl Document {
             stay: stay.iter().map(ToString::to_string).collect(),
             groups: groups(before, after),
             nodes: nodes(before, after),
-            shares: after
-                .data_groups()
-                .map(|(group, _)| Share { group: group.0, buckets: after.desired_count(group) })
-                .collect(),
+            shares: after.data_groups().map(|(group, _)| share(group)).collect(),
         }
     }
 

@@ -72,16 +72,13 @@ struct Node {
 
 /// What this table says.
 pub fn document(table: &Table) -> Document {
+    let owned = table.owners.by_group(Bounds::Actual);
+    let [actual, desired] = [Bounds::Actual, Bounds::Desired].map(|it| table.owners.counts(it));
     let group = |(id, info): (&GroupId, &crate::shard::GroupInfo)| Group {
         id: id.0,
-        buckets: table
-            .owners
-            .ranges_of(*id, Bounds::Actual)
-            .iter()
-            .map(ToString::to_string)
-            .collect(),
-        bucket_count: table.bucket_count(*id),
-        desired_count: table.desired_count(*id),
+        buckets: owned.get(id).into_iter().flatten().map(ToString::to_string).collect(),
+        bucket_count: actual.get(id).copied().unwrap_or(0),
+        desired_count: desired.get(id).copied().unwrap_or(0),
         joined: info.joined,
         preferred_leader: info.preferred_leader.0,
         servers: info

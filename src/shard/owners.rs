@@ -6,6 +6,7 @@
 use crate::ids::{Bucket, Epoch, GroupId};
 use crate::limits::BUCKETS;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// The epoch in which the first owner of a bucket holds it. Epoch 0 is never used.
 pub const FIRST_EPOCH: Epoch = Epoch(1);
@@ -194,24 +195,50 @@ impl Owners {
     /// group, which differ in the other column, come as one range.
     #[must_use]
     pub fn ranges(&self, bounds: Bounds) -> Vec<(BucketRange, Option<GroupId>)> {
-        let mut ranges: Vec<(BucketRange, Option<GroupId>)> = Vec::new();
-        for run in &self.0 {
-            let group = match bounds {
-                Bounds::Desired => run.owner.desired,
-                Bounds::Actual => run.owner.actual.map(|actual| actual.group),
-            };
-            match ranges.last_mut() {
-                Some((range, before)) if *before == group => range.last = run.range.last,
-                _ => ranges.push((run.range, group)),
+        self.ranges_from(Bucket(0), bounds).collect()
+    }
+
+    /// The same from the run that has this bucket on, for who needs only the next few.
+    pub fn ranges_from(
+        &self,
+        bucket: Bucket,
+        bounds: Bounds,
+    ) -> impl Iterator<Item = (BucketRange, Option<GroupId>)> {
+        let group = move |run: &Run| match bounds {
+            Bounds::Desired => run.owner.desired,
+            Bounds::Actual => run.owner.actual.map(|actual| actual.group),
+        };
+        let rest = &self.0[self.0.partition_point(|run| run.range.last < bucket)..];
+        rest.chunk_by(move |one, next| group(one) == group(next)).map(move |runs| {
+            let (first, last) = (runs[0].range.first, runs[runs.len() - 1].range.last);
+            (BucketRange { first, last }, group(&runs[0]))
+        })
+    }
+
+    /// The ranges of each group that has some in one column, by bucket. Moves scatter the buckets into
+    /// thousands of runs: who wants all groups goes through them once, by this.
+    #[must_use]
+    pub fn by_group(&self, bounds: Bounds) -> BTreeMap<GroupId, Vec<BucketRange>> {
+        let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for (range, group) in self.ranges_from(Bucket(0), bounds) {
+            if let Some(group) = group {
+                groups.entry(group).or_default().push(range);
             }
         }
-        ranges
+        groups
+    }
+
+    /// How many buckets each of those groups has.
+    #[must_use]
+    pub fn counts(&self, bounds: Bounds) -> BTreeMap<GroupId, u32> {
+        let count = |ranges: Vec<BucketRange>| ranges.into_iter().map(BucketRange::count).sum();
+        self.by_group(bounds).into_iter().map(|(group, ranges)| (group, count(ranges))).collect()
     }
 
     /// The ranges of `group` in one column, by bucket.
     #[must_use]
     pub fn ranges_of(&self, group: GroupId, bounds: Bounds) -> Vec<BucketRange> {
-        let all = self.ranges(bounds).into_iter();
+        let all = self.ranges_from(Bucket(0), bounds);
         all.filter(|(_, owner)| *owner == Some(group)).map(|(range, _)| range).collect()
     }
 }
@@ -290,6 +317,12 @@ mod tests {
         owners.set(range(10, 19), Owner { desired: Some(GroupId(2)), ..owned_by(1) });
         assert_eq!(owners.ranges(Bounds::Actual), vec![(range(0, 16_383), Some(GroupId(1)))]);
         assert_eq!(owners.ranges(Bounds::Desired).len(), 3);
+        let from = |bucket, bounds| Vec::from_iter(owners.ranges_from(Bucket(bucket), bounds));
+        assert_eq!(from(15, Bounds::Actual), [(range(10, 16_383), Some(GroupId(1)))]);
+        assert_eq!(from(19, Bounds::Desired).len(), 2);
+        assert_eq!(from(BUCKETS, Bounds::Actual), []);
+        assert_eq!(owners.by_group(Bounds::Desired)[&GroupId(1)], [range(0, 9), range(20, 16_383)]);
+        assert_eq!(owners.counts(Bounds::Desired), [(GroupId(1), 16_374), (GroupId(2), 10)].into());
     }
 
     #[test]

@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::thread;
 
 use crate::cluster::Cluster;
-use crate::gate;
 use crate::nodes::NODES;
 use crate::reply::Reply;
 use crate::resp::{Client, request};
+use crate::talk::eventually;
+use crate::{gate, moves};
 
 #[test]
 fn the_plain_port_splits_many_keys() {
@@ -217,6 +218,29 @@ fn a_scan_gives_every_key_once() {
         assert_eq!(cluster.client(node).line("DBSIZE"), Reply::Integer(0));
         assert_eq!(scan(&mut cluster.client(node), &[]), BTreeSet::new());
     }
+}
+
+#[test]
+fn keys_are_found_and_counted_when_no_two_neighbouring_buckets_have_one_group() {
+    let cluster = Cluster::start_plain(gate::half());
+    let even = Vec::from_iter((0..16_384).step_by(2).map(|bucket| bucket.to_string()));
+    moves::ctl(&cluster, &["move", &even.join(","), "2", "--wait"]);
+    let mut client = cluster.client(1);
+    // More than a page in one bucket.
+    let crowd = (0..2_500).map(|n| format!("{{a}}{n}"));
+    let all: BTreeSet<String> = (0..500).map(|n| n.to_string()).chain(crowd).collect();
+    let pairs = all.iter().flat_map(|key| [key, "v"]);
+    assert!(client.command(&Vec::from_iter(["MSET"].into_iter().chain(pairs))).is_ok());
+    let found = client.line("KEYS *");
+    assert_eq!(found.items().len(), all.len());
+    assert_eq!(found.items().iter().map(Reply::text).collect::<BTreeSet<_>>(), all);
+    for line in ["SELECT 1", "SET alone v"] {
+        assert!(client.line(line).is_ok());
+    }
+    eventually("each database has its count", || {
+        let text = client.line("INFO keyspace").text();
+        text.contains("db0:keys=3000,") && text.contains("db1:keys=1,")
+    });
 }
 
 /// A whole scan; a key that comes twice is an error here, where nothing changes meanwhile.

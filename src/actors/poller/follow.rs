@@ -357,7 +357,9 @@ impl Follow {
         }
         let known = self.known();
         let newer = self.offered.iter().filter(|(node, _)| told.connected.contains(node));
-        if let Some((node, newest)) = newer.max_by_key(|(_, newest)| **newest)
+        // Among equals not all nodes ask the same one: a table may have a megabyte.
+        let best = newer.max_by_key(|(node, newest)| (**newest, node.0 ^ told.node.0));
+        if let Some((node, newest)) = best
             && *newest > known
         {
             self.asked_at = Some(told.now);

@@ -123,10 +123,13 @@ fn down(text: &str) -> ReplyError {
     ReplyError::new("CLUSTERDOWN", text)
 }
 
+pub(super) fn uninitialised() -> ReplyError {
+    down("the cluster is not initialised; run 'eraftctl init'")
+}
+
 /// The view, or the error that there is none.
 pub(super) fn view(router: &Router) -> Result<ClusterView, ReplyError> {
-    let none = || down("the cluster is not initialised; run 'eraftctl init'");
-    Ok(router.shared().view().ok_or_else(none)?.published_at(router.addresses()))
+    Ok(router.shared().view().ok_or_else(uninitialised)?.published_at(router.addresses()))
 }
 
 /// CLUSTER SLOTS.

@@ -81,10 +81,9 @@ pub(super) async fn run(caller: &Caller, command: ServerCommand) -> Reply {
             pubsub(&question, tallies, caller.login.limits())
         }
         // Every write that was answered is on a majority: there is nothing to wait for.
-        ServerCommand::Wait { .. } => of_view(&followers),
-        ServerCommand::WaitAof => {
-            of_view(&|view| Reply::Array(vec![Reply::Integer(1), followers(view)]))
-        }
+        ServerCommand::Wait { .. } => followers(caller).unwrap_or_else(Reply::from),
+        ServerCommand::WaitAof => followers(caller)
+            .map_or_else(Reply::from, |count| Reply::Array(vec![Reply::Integer(1), count])),
         // Any other SHUTDOWN ends the connection, which sees to it.
         ServerCommand::Shutdown { .. } => ReplyError::err("No shutdown in progress.").into(),
         ServerCommand::ClusterSlots => {
@@ -116,9 +115,10 @@ pub(super) async fn run(caller: &Caller, command: ServerCommand) -> Reply {
 }
 
 /// How many replicas besides the leader have every acknowledged write.
-fn followers(view: &ClusterView) -> Reply {
-    let replicas = view.table().data_groups().map(|(_, group)| group.replicas.len()).min();
-    Reply::Integer(i64::try_from(replicas.unwrap_or(1) / 2).unwrap_or(0))
+fn followers(caller: &Caller) -> Result<Reply, ReplyError> {
+    let routing = caller.router.routing().ok_or_else(cluster::uninitialised)?;
+    let replicas = routing.table().data_groups().map(|(_, group)| group.replicas.len()).min();
+    Ok(Reply::Integer(i64::try_from(replicas.unwrap_or(1) / 2).unwrap_or(0)))
 }
 
 fn words(words: Vec<String>) -> Reply {

@@ -17,6 +17,7 @@ use crate::shard::bucket_of;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
+use tokio::time::{timeout, timeout_at};
 
 /// Keys that are looked at.
 const LOOKS_MAX: u32 = 500;
@@ -38,9 +39,9 @@ pub(super) async fn newest(caller: &Caller) -> Vec<Census> {
     if let Some((_, censuses)) = before.as_ref().filter(|(taken, _)| taken.elapsed() < FRESH) {
         return censuses.clone();
     }
-    let taken = tokio::time::timeout(LIMIT, take(caller)).await.ok().flatten();
-    let known = || before.map_or_else(|| of_replicas(caller), |(_, censuses)| censuses);
-    let censuses = taken.unwrap_or_else(known);
+    let before = before.map(|(_, censuses)| censuses);
+    let taken = take(caller, before.as_deref().unwrap_or_default()).await;
+    let censuses = taken.or(before).unwrap_or_else(|| of_replicas(caller));
     *newest = Some((Instant::now(), censuses.clone()));
     censuses
 }
@@ -51,15 +52,22 @@ fn of_replicas(caller: &Caller) -> Vec<Census> {
     vec![Census { keys, ..Census::default() }]
 }
 
-/// `None` when a group does not answer.
-async fn take(caller: &Caller) -> Option<Vec<Census>> {
-    let sizes = tokio::time::timeout(PATIENCE, keyspace::sizes(caller)).await.ok()?.ok()?;
+/// `None` when a group does not say how many keys it has. Where the time is not enough to look at some, as many expire
+/// as `before`.
+async fn take(caller: &Caller, before: &[Census]) -> Option<Vec<Census>> {
+    let end = tokio::time::Instant::now() + LIMIT;
+    let sizes = timeout(PATIENCE, keyspace::sizes(caller)).await.ok()?.ok()?;
     let databases = sizes.iter().map(|(_, sizes)| sizes.len()).max().unwrap_or(0);
     let (mut censuses, all) = (Vec::new(), sizes.iter().flat_map(|(_, sizes)| sizes).sum());
     for database in 0..u8::try_from(databases).ok()? {
         let count = |sizes: &Vec<u64>| sizes.get(usize::from(database)).copied().unwrap_or(0);
         let counts: Vec<_> = sizes.iter().map(|(group, sizes)| (*group, count(sizes))).collect();
-        censuses.push(count_expiring(caller, database, &counts, all).await?);
+        let looked = timeout_at(end, count_expiring(caller, database, &counts, all)).await;
+        censuses.push(looked.ok().flatten().unwrap_or_else(|| {
+            let keys = counts.iter().map(|(_, count)| count).sum();
+            let before = before.get(usize::from(database)).copied().unwrap_or_default();
+            Census { keys, expires: before.expires.min(keys), ..before }
+        }));
     }
     Some(censuses)
 }
@@ -75,7 +83,10 @@ async fn count_expiring(
     let looks = u32::try_from(PASSED_MAX / passed_by_each.max(1)).ok()?.clamp(LOOKS_MIN, LOOKS_MAX);
     let keys = match total {
         0 => return Some(Census::default()),
-        few if few <= looks.into() => keyspace::first(caller, database, LOOKS_MAX).await.ok()?,
+        few if few <= looks.into() => {
+            let filled = counts.iter().filter(|(_, count)| *count > 0).map(|(group, _)| *group);
+            keyspace::first(caller, &filled.collect(), database, LOOKS_MAX).await.ok()?
+        }
         _ => draw(caller, database, counts, looks).await?,
     };
     let mut questions: BTreeMap<GroupId, Vec<Command>> = BTreeMap::new();

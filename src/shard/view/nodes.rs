@@ -4,6 +4,7 @@ use super::roles::{ClusterView, Role, Traffic};
 use crate::ids::NodeId;
 use crate::limits::BUCKETS;
 use crate::shard::address::Address;
+use crate::shard::owners::BucketRange;
 use std::fmt::Write;
 
 impl ClusterView {
@@ -12,18 +13,15 @@ impl ClusterView {
     /// The port behind the `@` is the one of QUIC, over which nodes talk to each other.
     #[must_use]
     pub fn nodes_text(&self) -> String {
-        self.table
-            .nodes
-            .keys()
-            .filter_map(|&node| self.line(node))
-            .map(|line| line + "\n")
-            .collect()
+        let led = self.led();
+        let line = |node: &NodeId| self.line(*node, led.get(node).map_or(&[], Vec::as_slice));
+        self.table.nodes.keys().filter_map(line).map(|line| line + "\n").collect()
     }
 
     /// `CLUSTER REPLICAS id`: the lines of the slaves of `master`.
     #[must_use]
     pub fn replica_lines(&self, master: NodeId) -> Vec<String> {
-        self.slaves_of(Some(master)).filter_map(|node| self.line(node)).collect()
+        self.slaves_of(Some(master)).filter_map(|node| self.line(node, &[])).collect()
     }
 
     /// `CLUSTER INFO`: `name:value` lines, ended by CR LF.
@@ -58,7 +56,7 @@ impl ClusterView {
         format!("cluster_state:{state}\r\n{text}")
     }
 
-    fn line(&self, node: NodeId) -> Option<String> {
+    fn line(&self, node: NodeId, ranges: &[BucketRange]) -> Option<String> {
         let endpoint = self.endpoint(node)?;
         let bus = Address::parse(&self.table.nodes.get(&node)?.quic).ok()?.port;
         let myself = if node == self.me { "myself," } else { "" };
@@ -75,7 +73,7 @@ impl ClusterView {
             "{} {endpoint}@{bus} {myself}{flag}{fail} {master} 0 0 {epoch} {link}",
             endpoint.id
         );
-        for range in self.led_by(node) {
+        for range in ranges {
             let _ = write!(line, " {range}");
         }
         Some(line)
@@ -93,7 +91,8 @@ impl ClusterView {
             Role::Slave(Some(master)) => master,
             _ => node,
         };
-        let led = self.groups.iter().filter(|(group, _)| self.leader(**group) == Some(leader));
+        let named = self.groups.iter().filter(|(_, state)| state.leader == Some(leader));
+        let led = named.filter(|(group, _)| self.leader(**group).is_some());
         let term = led.map(|(_, state)| state.term.0).max().unwrap_or(0);
         self.table.version.0.saturating_add(term)
     }

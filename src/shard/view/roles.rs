@@ -5,7 +5,7 @@
 //! Buckets without a leader have a master too, as in Redis: node-redis takes a map with holes, closes
 //! its connections and never asks again; redis-py gives up without its retries.
 
-use crate::ids::{Bucket, ClusterId, GroupId, NodeId, Term};
+use crate::ids::{ClusterId, GroupId, NodeId, Term};
 use crate::shard::address::Address;
 use crate::shard::owners::{Bounds, BucketRange};
 use crate::shard::table::{NodeInfo, Table};
@@ -57,7 +57,7 @@ pub fn cluster_node_id(cluster: ClusterId, node: NodeId) -> String {
     format!("{:08x}{cluster}", node.0)
 }
 
-/// The cluster as one node sees it at one moment. Made anew when something has changed, and then shared.
+/// The cluster as one node sees it at one moment.
 #[derive(Clone, Debug)]
 pub struct ClusterView {
     pub(super) table: Arc<Table>,
@@ -66,6 +66,8 @@ pub struct ClusterView {
     pub(super) groups: BTreeMap<GroupId, GroupState>,
     /// The buckets that belong to somebody, with their owner.
     pub(super) owned: Vec<(BucketRange, GroupId)>,
+    /// Of the groups among those: where clients are sent.
+    pub(super) masters: BTreeMap<GroupId, NodeId>,
     pub(super) roles: BTreeMap<NodeId, Role>,
 }
 
@@ -90,9 +92,11 @@ impl ClusterView {
         alive.insert(me);
         let ranges = table.owners.ranges(Bounds::Actual).into_iter();
         let owned = ranges.filter_map(|(range, group)| Some((range, group?))).collect();
-        let roles = BTreeMap::new();
-        let mut view = Self { table, me, alive, groups, owned, roles };
-        view.roles = view.find_roles();
+        let counts = table.owners.counts(Bounds::Actual);
+        let (masters, roles) = (BTreeMap::new(), BTreeMap::new());
+        let mut view = Self { table, me, alive, groups, owned, masters, roles };
+        view.masters = counts.keys().filter_map(|&one| Some((one, view.master(one)?))).collect();
+        view.roles = view.find_roles(&counts);
         view
     }
 
@@ -126,7 +130,7 @@ impl ClusterView {
 
     /// Where clients are sent for `group`. Without a leader: to a replica that will learn of one. That is one which
     /// is not heard, if those that are cannot elect: this node may be the one that is cut off.
-    pub(super) fn master(&self, group: GroupId) -> Option<NodeId> {
+    fn master(&self, group: GroupId) -> Option<NodeId> {
         self.leader(group).or_else(|| {
             let replicas = &self.table.groups.get(&group)?.replicas;
             let is_heard = |node: &NodeId| self.alive.contains(node);
@@ -165,33 +169,23 @@ impl ClusterView {
         self.roles.get(&node).copied().unwrap_or(Role::Slave(None))
     }
 
-    /// The buckets of which `node` is the master, neighbours joined.
-    pub(super) fn led_by(&self, node: NodeId) -> Vec<BucketRange> {
-        let mut ranges: Vec<BucketRange> = Vec::new();
+    /// The buckets of each master, neighbours joined.
+    pub(super) fn led(&self) -> BTreeMap<NodeId, Vec<BucketRange>> {
+        let mut led: BTreeMap<_, Vec<BucketRange>> = BTreeMap::new();
         for &(range, group) in &self.owned {
-            if self.master(group) != Some(node) {
-                continue;
-            }
+            let Some(master) = self.masters.get(&group) else { continue };
+            let ranges = led.entry(*master).or_default();
             match ranges.last_mut() {
-                Some(before) if before.last == Bucket(range.first.0 - 1) => {
-                    before.last = range.last
-                }
+                Some(before) if before.last.0 + 1 == range.first.0 => before.last = range.last,
                 _ => ranges.push(range),
             }
         }
-        ranges
+        led
     }
 
-    fn find_roles(&self) -> BTreeMap<NodeId, Role> {
-        let mut counts: BTreeMap<GroupId, u32> = BTreeMap::new();
-        for &(range, group) in &self.owned {
-            *counts.entry(group).or_default() += range.count();
-        }
+    fn find_roles(&self, counts: &BTreeMap<GroupId, u32>) -> BTreeMap<NodeId, Role> {
         // Group, leader and number of buckets of what is served.
-        let led = counts.iter().filter_map(|(&group, &count)| {
-            let leader = self.master(group)?;
-            Some((group, leader, count))
-        });
+        let led = self.masters.iter().map(|(&group, &leader)| (group, leader, counts[&group]));
         let served: Vec<(GroupId, NodeId, u32)> = led.collect();
         let masters: BTreeSet<NodeId> = served.iter().map(|&(_, leader, _)| leader).collect();
         let role = |node: NodeId| {

@@ -13,15 +13,14 @@ impl ClusterView {
     /// nothing).
     #[must_use]
     pub fn shardgroup_words(&self) -> Vec<String> {
-        let mut words = Vec::new();
+        let (mut words, owned) = (Vec::new(), self.table.owners.by_group(Bounds::Actual));
         for (group, info) in self.table.data_groups() {
             words.extend(["shardgroup".to_owned(), group.0.to_string(), "servers".to_owned()]);
             for (node, address) in self.servers(info) {
                 words.extend([node.0.to_string(), address.to_owned()]);
             }
             words.push("buckets".to_owned());
-            let ranges = self.table.owners.ranges_of(group, Bounds::Actual);
-            words.extend(ranges.iter().map(ToString::to_string));
+            words.extend(owned.get(&group).into_iter().flatten().map(ToString::to_string));
         }
         words
     }

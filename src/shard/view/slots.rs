@@ -77,7 +77,8 @@ impl ClusterView {
         let mut slots: Vec<SlotRange> = Vec::new();
         let replicas = self.replicas();
         for &(range, group) in &self.owned {
-            let Some(master) = self.master(group).and_then(|node| self.endpoint(node)) else {
+            let Some(master) = self.masters.get(&group).and_then(|node| self.endpoint(*node))
+            else {
                 continue;
             };
             match slots.last_mut() {
@@ -98,10 +99,10 @@ impl ClusterView {
     #[must_use]
     pub fn shards(&self) -> Vec<Shard> {
         let mut shards = Vec::new();
-        for (&master, _) in self.roles.iter().filter(|(_, role)| **role == Role::Master) {
+        for (master, ranges) in self.led() {
             let mut nodes = vec![master];
             nodes.extend(self.slaves_of(Some(master)));
-            shards.push(self.shard(self.led_by(master), &nodes));
+            shards.push(self.shard(ranges, &nodes));
         }
         shards.sort_by_key(|shard| shard.ranges.first().copied());
         let alone: Vec<NodeId> = self.slaves_of(None).collect();
@@ -130,10 +131,8 @@ impl ClusterView {
     /// Of each master. All its ranges have the same, as in Redis: redis-py counts through them by master.
     fn replicas(&self) -> BTreeMap<NodeId, BTreeSet<NodeId>> {
         let mut replicas: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
-        for (_, group) in &self.owned {
-            let Some((master, info)) = self.master(*group).zip(self.table.groups.get(group)) else {
-                continue;
-            };
+        for (group, &master) in &self.masters {
+            let Some(info) = self.table.groups.get(group) else { continue };
             let slaves = info.replicas.iter().chain(&info.observers).filter(|node| {
                 self.alive.contains(node) && matches!(self.role(**node), Role::Slave(_))
             });

@@ -258,6 +258,11 @@ fn the_peer_with_the_newest_table_is_asked_now_and_then() {
     assert_eq!(follow.step(&told(0, &peers, &leaders, &replicas)), [Step::Ask(NodeId(3))]);
     assert!(follow.step(&told(500, &peers, &leaders, &replicas)).is_empty());
     assert_eq!(follow.step(&told(1_500, &peers[..1], &leaders, &replicas)), [Step::Ask(NodeId(2))]);
+    follow.offered(NodeId(2), TableStamp::of(5));
+    let asked = [(3_000, 4), (5_000, 5)].map(|(now, node)| {
+        follow.step(&Told { node: NodeId(node), ..told(now, &peers, &leaders, &replicas) })
+    });
+    assert_ne!(asked[0], asked[1], "among equals, nodes ask different ones");
 }
 
 #[test]

@@ -31,12 +31,19 @@ pub(super) fn groups(caller: &Caller) -> Result<Vec<GroupId>, Reply> {
     let Some(routing) = caller.router.routing() else {
         return Err(no_table().into());
     };
-    let here = caller.router.shared().node;
     let all = routing.table().data_groups().map(|(group, _)| group);
     Ok(match caller.mode() {
         Mode::Cluster => all_groups(caller, routing.table()),
-        Mode::Here => all.filter(|group| caller.router.leader(*group) == Some(here)).collect(),
+        Mode::Here => all.filter(|group| speaks_for(caller, *group)).collect(),
     })
+}
+
+/// Whether this port speaks for a group that has buckets.
+pub(super) fn speaks_for(caller: &Caller, group: GroupId) -> bool {
+    match caller.mode() {
+        Mode::Cluster => true,
+        Mode::Here => caller.router.leader(group) == Some(caller.router.shared().node),
+    }
 }
 
 /// The reply of each group, errors among them.
@@ -45,9 +52,16 @@ pub(super) async fn ask_each(
     groups: Vec<GroupId>,
     command: Command,
 ) -> Vec<Reply> {
-    let units = groups.into_iter().map(|group| {
-        let ask = Ask { command: command.clone(), session: None };
-        (Target::Group(group), Work::Keys(vec![ask]))
+    send(caller, groups.into_iter().map(|group| (group, command.clone()))).await
+}
+
+/// The same with a command for each.
+pub(super) async fn send(
+    caller: &Caller,
+    commands: impl ExactSizeIterator<Item = (GroupId, Command)>,
+) -> Vec<Reply> {
+    let units = commands.map(|(group, command)| {
+        (Target::Group(group), Work::Keys(vec![Ask { command, session: None }]))
     });
     let settled = caller.router.submit(units, Mode::Cluster).await;
     settled

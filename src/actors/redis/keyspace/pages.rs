@@ -1,17 +1,20 @@
 //! Goes through the keys of all groups, page by page: SCAN and KEYS.
 
-use super::groups::{ask, groups};
+use super::groups::{no_table, send, speaks_for};
 use crate::actors::redis::caller::Caller;
-use crate::kv::scan::{Form, pattern_in};
+use crate::ids::GroupId;
+use crate::kv::scan::{Form, cursor, pattern_in, split};
 use crate::kv::{Command, Reply, ReplyError, ScanPage};
-use crate::limits;
-use crate::shard::{Bounds, LEVEL_NEWEST};
+use crate::shard::{Bounds, LEVEL_NEWEST, Table};
 use bytes::Bytes;
+use std::collections::{BTreeSet, VecDeque};
 
 /// Keys looked at by one page of KEYS.
 const KEYS_PAGE: u32 = 1_000;
 /// A step of SCAN goes through so many ranges of buckets at most, each of which may be asked of another node.
 const RANGES_PER_STEP: usize = 16;
+/// Who wants all keys asks for so many ranges at once: moves scatter the buckets into thousands.
+const RANGES_AT_ONCE: usize = 32;
 /// The most that KEYS answers, bytes; use SCAN beyond.
 const KEYS_BYTES_MAX: usize = 256 * 1024 * 1024;
 
@@ -53,77 +56,114 @@ pub(super) struct Page {
     is_last: bool,
 }
 
-/// A page of keys from the range of buckets in which the cursor lies, or the first behind it that this
-/// port speaks for.
-pub(super) async fn scan(caller: &Caller, wanted: ScanPage) -> Result<Page, Reply> {
-    let nothing = || Page { keys: Vec::new(), next: 0, is_last: true };
-    let served = groups(caller)?;
-    let Some(routing) = caller.router.routing() else { return Ok(nothing()) };
-    let bucket = (wanted.cursor >> crate::kv::HASH_BITS).min(limits::BUCKETS.into());
-    let ranges = routing.table().owners.ranges(Bounds::Actual);
-    let mut rest = ranges
-        .into_iter()
-        .filter_map(|(range, group)| Some((range, group.filter(|group| served.contains(group))?)))
-        .filter(|(range, _)| u64::from(range.last.0) >= bucket);
-    let Some((range, group)) = rest.next() else { return Ok(nothing()) };
-    let start = u64::from(range.first.0) << crate::kv::HASH_BITS;
-    let page = ScanPage { cursor: wanted.cursor.max(start), until: range.last.0 + 1, ..wanted };
-    let reply = ask(caller, vec![group], Command::Scan(page)).await?.pop();
-    let (next, mut keys) = match reply {
-        Some(Reply::Array(mut parts)) if parts.len() == 2 => match (parts.pop(), parts.pop()) {
-            (Some(Reply::Array(keys)), Some(Reply::Integer(next))) => (next.cast_unsigned(), keys),
-            _ => return Err(ReplyError::err("a malformed page").into()),
-        },
-        _ => return Err(ReplyError::err("a malformed page").into()),
+/// The first page of each range that this port speaks for, from the cursor on.
+fn beginnings<'a>(
+    caller: &'a Caller,
+    table: &'a Table,
+    wanted: &'a ScanPage,
+) -> impl Iterator<Item = (GroupId, ScanPage)> {
+    let ranges = table.owners.ranges_from(split(wanted.cursor).0, Bounds::Actual);
+    ranges.filter_map(|(range, group)| {
+        let group = group.filter(|group| speaks_for(caller, *group))?;
+        let (cursor, until) = (wanted.cursor.max(cursor(range.first, 0)), range.last.0 + 1);
+        Some((group, ScanPage { cursor, until, ..wanted.clone() }))
+    })
+}
+
+/// Where to go on in its range, 0 at the end of that, and the keys that the caller may see.
+fn opened(caller: &Caller, reply: Option<Reply>) -> Result<(u64, Vec<Reply>), Reply> {
+    let malformed = || ReplyError::err("a malformed page").into();
+    let mut parts = match reply {
+        Some(Reply::Array(parts)) => parts,
+        Some(error @ Reply::Error(_)) => return Err(error),
+        _ => return Err(malformed()),
+    };
+    let (Some(Reply::Array(mut keys)), Some(Reply::Integer(next))) = (parts.pop(), parts.pop())
+    else {
+        return Err(malformed());
     };
     if let Some(rights) = caller.login.limits() {
         rights.screen_keys(&mut keys);
     }
-    if next != 0 {
-        return Ok(Page { keys, next, is_last: false });
+    Ok((next.cast_unsigned(), keys))
+}
+
+/// A page of keys from the range of buckets in which the cursor lies, or the first behind it that this
+/// port speaks for.
+pub(super) async fn scan(caller: &Caller, wanted: ScanPage) -> Result<Page, Reply> {
+    let routing = caller.router.routing().ok_or_else(no_table)?;
+    let mut rest = beginnings(caller, routing.table(), &wanted);
+    let Some((group, page)) = rest.next() else {
+        return Ok(Page { keys: Vec::new(), next: 0, is_last: true });
+    };
+    let behind = rest.next().map_or(0, |(_, page)| page.cursor);
+    let reply = send(caller, [(group, Command::Scan(page))].into_iter()).await.pop();
+    let (next, keys) = opened(caller, reply)?;
+    Ok(Page { keys, next: if next == 0 { behind } else { next }, is_last: next == 0 })
+}
+
+/// The pages that are left of a way through all keys, in any order. Buckets that move meanwhile are followed.
+struct Walk(VecDeque<(GroupId, ScanPage)>);
+
+impl Walk {
+    fn begin(caller: &Caller, count: u32, pattern: Option<Bytes>) -> Result<Self, Reply> {
+        let routing = caller.router.routing().ok_or_else(no_table)?;
+        Ok(Self(beginnings(caller, routing.table(), &from_start(count, pattern)).collect()))
     }
-    // This range is at its end: on to the next.
-    let next = rest.next().map_or(0, |(range, _)| u64::from(range.first.0) << crate::kv::HASH_BITS);
-    Ok(Page { keys, next, is_last: true })
+
+    /// The keys of the next pages; `None` at the end.
+    async fn more(&mut self, caller: &Caller) -> Result<Option<Vec<Reply>>, Reply> {
+        let pages = Vec::from_iter(self.0.drain(..self.0.len().min(RANGES_AT_ONCE)));
+        if pages.is_empty() {
+            return Ok(None);
+        }
+        let commands = pages.iter().map(|(group, page)| (*group, Command::Scan(page.clone())));
+        let (mut replies, mut found) = (send(caller, commands).await.into_iter(), Vec::new());
+        for (group, page) in pages {
+            let (next, keys) = opened(caller, replies.next())?;
+            found.extend(keys);
+            if next != 0 {
+                self.0.push_back((group, ScanPage { cursor: next, ..page }));
+            }
+        }
+        Ok(Some(found))
+    }
 }
 
 pub(super) async fn keys(caller: &Caller, pattern: Bytes) -> Result<Reply, Reply> {
     let (mut found, mut bytes) = (Vec::new(), 0);
-    let mut wanted = from_start(KEYS_PAGE, pattern_in(caller.database, Some(pattern)));
-    loop {
-        let page = scan(caller, wanted.clone()).await?;
-        bytes += page.keys.iter().map(Reply::bytes).sum::<usize>();
-        found.extend(page.keys);
+    let mut walk = Walk::begin(caller, KEYS_PAGE, pattern_in(caller.database, Some(pattern)))?;
+    while let Some(keys) = walk.more(caller).await? {
+        bytes += keys.iter().map(Reply::bytes).sum::<usize>();
+        found.extend(keys);
         if bytes > KEYS_BYTES_MAX {
             return Err(ReplyError::err("too many keys for one reply; use SCAN").into());
         }
-        if page.next == 0 {
-            return Ok(Reply::Array(found));
-        }
-        wanted.cursor = page.next;
     }
+    Ok(Reply::Array(found))
 }
 
 pub(super) fn from_start(count: u32, pattern: Option<Bytes>) -> ScanPage {
     ScanPage { cursor: 0, until: 0, count, pattern, kind: None }
 }
 
-/// About so many keys of a database, or all if there are fewer.
+/// About so many keys that these groups have of a database, or all if there are fewer.
 pub(in crate::actors::redis) async fn first(
     caller: &Caller,
+    groups: &BTreeSet<GroupId>,
     database: u8,
     count: u32,
 ) -> Result<Vec<Bytes>, Reply> {
-    let (mut found, mut wanted) = (Vec::new(), from_start(count, pattern_in(database, None)));
-    loop {
-        let page = scan(caller, wanted.clone()).await?;
-        found.extend(page.keys.into_iter().filter_map(|key| match key {
+    let (mut found, mut walk) =
+        (Vec::new(), Walk::begin(caller, count, pattern_in(database, None))?);
+    walk.0.retain(|(group, _)| groups.contains(group));
+    while found.len() < count as usize
+        && let Some(keys) = walk.more(caller).await?
+    {
+        found.extend(keys.into_iter().filter_map(|key| match key {
             Reply::Bulk(key) => Some(key),
             _ => None,
         }));
-        if page.next == 0 || found.len() >= count as usize {
-            return Ok(found);
-        }
-        wanted.cursor = page.next;
     }
+    Ok(found)
 }
