@@ -1,9 +1,10 @@
 //! A dump file: keys of several databases one after the other, each with its value, and a checksum behind them.
 
+use super::later::{self, VERSION_OF_VALKEY};
 use super::payload::CHECKSUM;
-use super::reader::{read_value, skip_module};
+use super::reader::skip_module;
 use super::source::{array, byte, number, text};
-use super::{LIBRARY, RdbError, Source, VERSION_NEWEST};
+use super::{Kind, LIBRARY, Part, RdbError, Source, VERSION_NEWEST};
 use bytes::{Bytes, BytesMut};
 use crc::{Digest, Table};
 use std::io::{self, ErrorKind, Read};
@@ -35,7 +36,7 @@ pub struct DumpFile<R> {
 /// What stands next in a file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Record {
-    /// A key. Its value follows, and has to be [read](super::read_value).
+    /// A key. Its value follows, and has to be [read](DumpFile::read).
     Key {
         /// The number of its database.
         database: u64,
@@ -79,7 +80,7 @@ impl<R: Read> DumpFile<R> {
     /// Begins to read one.
     ///
     /// # Errors
-    /// When it is none, or of a version that is not known.
+    /// When it is none.
     pub fn new(reader: R) -> Result<Self, RdbError> {
         let mut file = Self {
             reader,
@@ -96,14 +97,13 @@ impl<R: Read> DumpFile<R> {
             Err(RdbError::Io(error)) if error.kind() == ErrorKind::UnexpectedEof => Bytes::new(),
             head => head?,
         };
-        let version =
-            head.strip_prefix(b"REDIS").and_then(|digits| std::str::from_utf8(digits).ok());
+        let digits = head.strip_prefix(b"REDIS").or_else(|| head.strip_prefix(b"VALKEY"));
+        let version = digits.and_then(|digits| std::str::from_utf8(digits).ok());
         let text = match (version.and_then(|digits| digits.parse().ok()), head.first()) {
-            (Some(version @ 1..=VERSION_NEWEST), _) => {
+            (Some(version @ 1..), _) => {
                 file.version = version;
                 return Ok(file);
             }
-            (Some(_), _) => "it was written by a newer Redis than 7.4, whose format is not known",
             (None, Some(b'*')) => AOF,
             (None, Some(0x1f)) => "it is packed by gzip: unpack it first",
             _ => "it is no dump file of Redis",
@@ -148,12 +148,24 @@ impl<R: Read> DumpFile<R> {
         self.stream_database
     }
 
+    /// Reads a value of this type, as [`read_value`](super::read_value) does.
+    ///
+    /// # Errors
+    /// The same.
+    pub fn read<E: From<RdbError>>(
+        &mut self,
+        kind: u8,
+        take: &mut dyn FnMut(Part) -> Result<(), E>,
+    ) -> Result<Kind, E> {
+        later::read(self.version, kind, self, take)
+    }
+
     /// Passes over a value of this type.
     ///
     /// # Errors
     /// When the file is damaged or cannot be read.
     pub fn skip(&mut self, kind: u8) -> Result<(), RdbError> {
-        match read_value(kind, self, &mut |_| Ok::<_, RdbError>(())) {
+        match self.read(kind, &mut |_| Ok::<_, RdbError>(())) {
             Ok(_) | Err(RdbError::Unsupported(_)) => Ok(()),
             Err(error) => Err(error),
         }
@@ -191,10 +203,14 @@ impl<R: Read> DumpFile<R> {
                 LIBRARY => return Ok(Some(Record::Functions(text(self)?))),
                 // Sizes of slots.
                 244 => drop((number(self)?, number(self)?, number(self)?)),
-                kind @ ..=25 => {
+                243 if (13..VERSION_OF_VALKEY).contains(&self.version) => {
+                    later::skip_attached(self)?
+                }
+                kind if later::is_type(self.version, kind) => {
                     let (database, key) = (self.database, text(self)?);
                     return Ok(Some(Record::Key { database, key, deadline, kind }));
                 }
+                _ if self.version > VERSION_NEWEST => return Err(later::UNKNOWN),
                 _ => return Err(RdbError::Damaged("something of no known kind stands among keys")),
             }
         }

@@ -3,8 +3,10 @@
 //! A value is a type and what follows it. Old versions pack small collections in several ways, all of which are read;
 //! we write the plain types, which every version reads. The formats are those of Redis' `rdb.c`, `listpack.c`,
 //! `ziplist.c`, `zipmap.c`, `intset.c` and `t_stream.c`, up to dump files of version 12 (Redis 7.4).
+//! Nodes know no later one; an import [translates](translated) those.
 
 mod file;
+mod later;
 mod lzf;
 mod output;
 mod packed;
@@ -18,6 +20,7 @@ mod tests;
 mod writer;
 
 pub use file::{DumpFile, Record, checksum};
+pub use later::translated;
 pub use output::DumpOutput;
 pub use pairs::Pairs;
 pub use payload::{Seal, as_file, libraries, opened, sealed};
@@ -29,7 +32,7 @@ pub use writer::{Writer, byte_of, version_of};
 use bytes::Bytes;
 use thiserror::Error;
 
-/// The newest version of the format that is read.
+/// The newest version of the format that RESTORE takes.
 const VERSION_NEWEST: u16 = 12;
 /// The first one with libraries of functions, and the byte in front of each.
 pub const VERSION_OF_FUNCTIONS: u16 = 10;

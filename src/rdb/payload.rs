@@ -83,12 +83,18 @@ pub fn as_file(payload: &Bytes) -> Result<Vec<u8>, RdbError> {
 }
 
 fn content(payload: &Bytes) -> Result<Bytes, RdbError> {
+    let (value, version) = unsealed(payload)?;
+    if version > VERSION_NEWEST { Err(REFUSED) } else { Ok(value) }
+}
+
+/// What was sealed, and its version, whichever that is.
+pub(super) fn unsealed(payload: &Bytes) -> Result<(Bytes, u16), RdbError> {
     let at = payload.len().checked_sub(FOOTER_BYTES).ok_or(REFUSED)?;
     let (value, mut footer) = (payload.slice(..at), payload.slice(at..));
     let version = u16::from_le_bytes(array(&mut footer)?);
     let checksum = u64::from_le_bytes(array(&mut footer)?);
-    if version > VERSION_NEWEST || checksum != CHECKSUM.checksum(&payload[..at + 2]) {
+    if checksum != CHECKSUM.checksum(&payload[..at + 2]) {
         return Err(REFUSED);
     }
-    Ok(value)
+    Ok((value, version))
 }

@@ -6,6 +6,9 @@ use super::streams::{self, Version};
 use super::{Kind, Part, RdbError, Source};
 use bytes::Bytes;
 
+/// Redis keeps them in 48 bits.
+pub(super) const FIELD_DEADLINE_MAX: u64 = (1 << 48) - 1;
+
 /// How the rest of a value is written, by its type.
 #[derive(Clone, Copy)]
 enum Layout {
@@ -129,11 +132,9 @@ fn read_expiring<E: From<RdbError>>(
     first: u64,
     take: &mut dyn FnMut(Part) -> Result<(), E>,
 ) -> Result<(), E> {
-    /// Redis keeps deadlines in 48 bits.
-    const END: u64 = 1 << 48;
     let part = |field, value, deadline| match deadline {
         None => Ok(Part::Field(field, value)),
-        Some(deadline @ ..END) => Ok(Part::ExpiringField(field, value, deadline)),
+        Some(deadline @ ..=FIELD_DEADLINE_MAX) => Ok(Part::ExpiringField(field, value, deadline)),
         Some(_) => Err(RdbError::Damaged("a field expires at no likely time")),
     };
     if is_packed {
@@ -170,6 +171,10 @@ fn unpack<E: From<RdbError>>(
 /// Goes through what a module has written: pieces, each with its kind in front.
 pub(super) fn skip_module(source: &mut dyn Source) -> Result<(), RdbError> {
     let _module = number(source)?;
+    skip_pieces(source)
+}
+
+pub(super) fn skip_pieces(source: &mut dyn Source) -> Result<(), RdbError> {
     loop {
         match number(source)? {
             0 => return Ok(()),

@@ -21,6 +21,10 @@ pub(super) enum Version {
     Second,
     /// Redis 7.2: when consumers got something last.
     Third,
+    /// Redis 8.6: what producers have sent, so that they may repeat it.
+    Fourth,
+    /// Redis 8.8: entries that consumers have given back.
+    Fifth,
 }
 
 /// The entry was deleted.
@@ -65,6 +69,22 @@ pub(super) fn read<E: From<RdbError>>(
     for _ in 0..number(source)? {
         read_group(version, source, take)?;
     }
+    if version >= Version::Fourth {
+        skip_producers(source)?;
+    }
+    Ok(())
+}
+
+/// There is no XADD with IDMP here.
+fn skip_producers(source: &mut dyn Source) -> Result<(), RdbError> {
+    let _limits = (number(source)?, number(source)?);
+    for _ in 0..number(source)? {
+        let _producer = text(source)?;
+        for _ in 0..number(source)? {
+            let _sent = (text(source)?, id_in_halves(source)?);
+        }
+    }
+    let _counts = (number(source)?, number(source)?);
     Ok(())
 }
 
@@ -123,16 +143,34 @@ fn read_group<E: From<RdbError>>(
             name,
             Consumer { seen, active: (active < u64::MAX).then_some(active) },
         ))?;
-        for _ in 0..number(source)? {
-            let id = whole_id(source)?;
-            let unknown = RdbError::Damaged("a consumer has an entry that is not pending");
-            take(Part::Pending(id, pending.remove(&id).ok_or(unknown)?))?;
-        }
+        let count = number(source)?;
+        read_owned(count, &mut pending, source, take)?;
+    }
+    // What XNACK gave back goes to a consumer without a name, as XPENDING shows it there. Anybody can claim it at once.
+    if version >= Version::Fifth
+        && let count @ 1.. = number(source)?
+    {
+        take(Part::Consumer(Bytes::new(), Consumer { seen: 0, active: None }))?;
+        read_owned(count, &mut pending, source, take)?;
     }
     if pending.is_empty() {
         return Ok(());
     }
     Err(RdbError::Damaged("an entry is pending without a consumer").into())
+}
+
+fn read_owned<E: From<RdbError>>(
+    count: u64,
+    pending: &mut BTreeMap<u128, Delivery>,
+    source: &mut dyn Source,
+    take: &mut dyn FnMut(Part) -> Result<(), E>,
+) -> Result<(), E> {
+    for _ in 0..count {
+        let id = whole_id(source)?;
+        let unknown = RdbError::Damaged("a consumer has an entry that is not pending");
+        take(Part::Pending(id, pending.remove(&id).ok_or(unknown)?))?;
+    }
+    Ok(())
 }
 
 /// How the entries of a stream are put into nodes: as many as Redis puts there by default.

@@ -197,3 +197,73 @@ fn damaged_values_are_refused_and_take_no_memory() {
         assert!(bytes < 10_000_000);
     }
 }
+
+/// The parts of what a later version has answered to DUMP, as a node finds them.
+fn parts_of_later(payload: &'static [u8]) -> Result<Vec<Part>, RdbError> {
+    let payload = Bytes::from_static(payload);
+    assert!(opened(&payload).is_err(), "nodes do not take it as it is");
+    let (kind, value) = opened(&translated(&payload)?)?;
+    parts(kind, &value)
+}
+
+#[test]
+fn fields_of_later_versions_keep_their_deadlines() {
+    // HSET h a 1 b 2, HPEXPIREAT h 4102444800000 FIELDS 1 a; on Redis 8.8 and on Valkey 9.1.
+    let redis =
+        b"\x19\0\xd8\xc3,\xbb\x03\0\0\x1d\x1d\0\0\0\x06\0\x81a\x02\x01\x01\xf4\0\xd8\xc3,\xbb\
+        \x03\0\0\t\x81b\x02\x02\x01\0\x01\xff\x0e\0\xfc\x89\x95\xe3:\x83\x16<";
+    let valkey =
+        b"\x16\x02\x01a\xc0\x01\0\xd8\xc3,\xbb\x03\0\0\x01b\xc0\x02\xff\xff\xff\xff\xff\xff\
+        \xff\xffP\0__+\xc0\xa7\xe3\xb8\xd3";
+    let expiring = Part::ExpiringField(text("a"), text("1"), 4_102_444_800_000);
+    let wanted = [expiring, Part::Field(text("b"), text("2"))];
+    assert_eq!(parts_of_later(redis).unwrap(), wanted);
+    assert_eq!(parts_of_later(valkey).unwrap(), wanted);
+}
+
+#[test]
+fn streams_of_redis_8_keep_what_is_pending() {
+    // Consumer c has read 1-1 and 2-1, and given the first back by XNACK.
+    let given_back = b"\x1b\x01\x10\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x01&&\0\0\0\x0f\0\x02\x01\0\x01\
+        \x01\x01\x81a\x02\0\x01\x02\x01\0\x01\0\x01\x01\x01\x04\x01\x02\x01\x01\x01\0\x01\x02\x01\
+        \x04\x01\xff\x02\x02\x01\x01\x01\0\0\x02\x01\x01g\x02\x01\x02\x02\0\0\0\0\0\0\0\x01\0\0\0\0\
+        \0\0\0\x01\0\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x02\0\0\0\0\0\0\0\x01\xe2b\xe8\xc8\xa2\x01\0\0\
+        \x01\x01\x01c\xe2b\xe8\xc8\xa2\x01\0\0\xe2b\xe8\xc8\xa2\x01\0\0\x01\0\0\0\0\0\0\0\x02\0\0\0\
+        \0\0\0\0\x01\x01\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x01@d@d\0\0\0\x0e\0\x1c\xdd\\g\xbc\xe5\xfaQ";
+    let (first, second, time) = (1 << 64 | 1, 2 << 64 | 1, 0x01a2_c8e8_62e2);
+    let consumer = |name, seen| Part::Consumer(text(name), Consumer { seen, active: Some(seen) });
+    let found = parts_of_later(given_back).unwrap();
+    assert!(
+        matches!(found[..2], [Part::Entry(one, _), Part::Entry(two, _)] if [one, two] == [first, second])
+    );
+    let wanted = [
+        Part::History(History { last: second, deleted: 0, added: Some(2) }),
+        Part::Group(text("g"), Group { last: second, read: Some(2) }),
+        consumer("", 0),
+        Part::Pending(first, Delivery { time: 0, count: 1 }),
+        consumer("c", time),
+        Part::Pending(second, Delivery { time, count: 1 }),
+    ];
+    assert_eq!(found[2..], wanted);
+}
+
+#[test]
+fn a_later_file_is_read_up_to_what_is_not_known() {
+    // Of Redis 8.8: an array, and a stream with one entry of a producer.
+    let array =
+        b"\x1c\x01a\x04\0\0\x03\x05hello\x01\x01\x01\0\0\0\0\0\0\0\x02\x02\0\0\0\0\0\0\x0c@\
+        \x03\0\x1aa much longer string value";
+    let stream = b"\x1b\x01s\x01\x10\0\0\x01\xa2\xc8\xe8b\xe2\0\0\0\0\0\0\0\0\x1d\x1d\0\0\0\n\0\x01\
+        \x01\0\x01\x01\x01\x81k\x02\0\x01\x02\x01\0\x01\0\x01\x81v\x02\x04\x01\xff\x01\x81\0\0\x01\
+        \xa2\xc8\xe8b\xe2\0\x81\0\0\x01\xa2\xc8\xe8b\xe2\0\0\0\x01\0@d@d\x01\x02p1\x01\x02i1\x81\0\0\
+        \x01\xa2\xc8\xe8b\xe2\0\x01\0";
+    let bytes = [&b"REDIS0015"[..], array, stream, b"\x1d"].concat();
+    let mut file = DumpFile::new(&bytes[..]).unwrap();
+    let mut next = || {
+        let Some(Record::Key { kind, .. }) = file.next_record()? else { panic!("no key") };
+        file.read(kind, &mut |_| Ok::<_, RdbError>(()))
+    };
+    assert!(matches!(next(), Err(RdbError::Unsupported(why)) if why.contains("array")));
+    assert_eq!(next().unwrap(), Kind::Stream);
+    assert!(matches!(next(), Err(RdbError::Unsupported(why)) if why.contains("do not write")));
+}

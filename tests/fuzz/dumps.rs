@@ -3,6 +3,7 @@
 use super::mutate::{Chance, damage};
 use eraft::rdb::{
     DumpFile, DumpOutput, Kind, RdbError, Record, Writer, checksum, opened, read_value, sealed,
+    translated,
 };
 
 /// A file with a key of each type but streams.
@@ -38,7 +39,7 @@ fn read(bytes: &[u8]) -> Result<usize, RdbError> {
     while let Some(record) = file.next_record()? {
         if let Record::Key { kind, .. } = record {
             let mut length = 0;
-            read_value(kind, &mut file, &mut |part| {
+            file.read(kind, &mut |part| {
                 length += part.bytes();
                 Ok::<_, RdbError>(())
             })?;
@@ -56,7 +57,13 @@ pub(crate) fn files(chance: &mut Chance) {
     assert!(bytes.ends_with(&sum.to_le_bytes()));
     damage(chance, &mut bytes);
     let _ = read(&bytes);
-    // The same bytes as a single value, whose checksum is right.
+    // The same bytes as a single value, whose checksum is right: of types of later versions, and of an earlier one.
+    for (kind, version) in [(22, 80), (26, 13), (27, 14), (28, 14)] {
+        let value = bytes.get(chance.below(bytes.len() as u64 + 1) as usize..).unwrap_or_default();
+        if let Ok(payload) = translated(&sealed([&[kind], value].concat(), version).into()) {
+            opened(&payload).expect("nodes know its version");
+        }
+    }
     if let Ok((kind, mut value)) = opened(&sealed(bytes, 9).into()) {
         let _ = read_value(kind, &mut value, &mut |_| Ok::<_, RdbError>(()));
     }
