@@ -256,7 +256,7 @@ fn what_is_no_dump_file_is_told_so() {
         (&b"*3\r\n$3\r\nSET"[..], "append-only"),
         (b"\x1f\x8b\x08\0\0\0\0\0\0\x03\0", "gzip"),
         (b"", "no dump file"),
-        (b"REDIS0099", "newer Redis"),
+        (b"REDIS0019\x40", "do not write"),
         (b"REDIS0009\0\x01a\x01b", "damage"),
         (b"REDIS0009\0\x01a\x01b\xff12345678", "nothing was imported"),
         (b"REDIS0009\xfa\x0caof-preamble\xc0\x01\xff\0\0\0\0\0\0\0\0*1", "append-only"),

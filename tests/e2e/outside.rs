@@ -84,7 +84,8 @@ pub(crate) struct Redis {
     /// Host and port.
     pub(crate) address: String,
     keeper: Option<Keeper>,
-    _folder: tempfile::TempDir,
+    /// Where it writes its files.
+    pub(crate) folder: tempfile::TempDir,
 }
 
 impl Redis {
@@ -120,7 +121,7 @@ impl Redis {
             keeper: Some(Keeper::start(child.id(), None)),
             child,
             address: format!("127.0.0.1:{port}"),
-            _folder: folder,
+            folder,
         };
         let deadline = Instant::now() + Duration::from_secs(10);
         while std::net::TcpStream::connect(&redis.address).is_err() {

@@ -18,6 +18,9 @@ use crate::stop::Stop;
 use crate::talk::until;
 use crate::{ctl, gate, process};
 
+/// It waits for no further replicas before it makes a dump.
+const AT_ONCE: [&str; 2] = ["--repl-diskless-sync-delay", "0"];
+
 /// Redis counts a delivery when pending entries are read again, and lengthens a string for a BITFIELD that fails.
 /// It tells no replica of either.
 fn is_kept_from_replicas(words: &[String]) -> bool {
@@ -59,13 +62,20 @@ fn follow(cluster: &Cluster, redis: &Redis) -> (Child, Vec<String>) {
         .expect("eraftctl starts");
     let said = BufReader::new(import.stderr.as_mut().expect("it is piped"));
     let lines = said.lines().map(|line| line.expect("text")).inspect(|line| println!("{line}"));
-    let told = lines.take_while(|line| !line.contains("the same")).collect();
+    let mut told = Vec::new();
+    for line in lines {
+        let is_compared = line.contains("the same");
+        told.push(line);
+        if is_compared {
+            break;
+        }
+    }
     (import, told)
 }
 
 #[test]
 fn a_running_redis_is_followed_until_the_application_switches() {
-    let Some(redis) = Redis::start() else { return };
+    let Some(redis) = Redis::start_with(&AT_ONCE) else { return };
     let mut theirs = client(&redis.address);
     fill(&mut theirs, 3);
     let cluster = Cluster::start_plain(gate::half());
@@ -107,10 +117,35 @@ fn a_running_redis_is_followed_until_the_application_switches() {
 }
 
 #[test]
+fn a_redis_that_never_rests_is_caught_up_with_and_left_as_it_was() {
+    let Some(redis) = Redis::start_with(&AT_ONCE) else { return };
+    let mut theirs = client(&redis.address);
+    theirs.line("PFADD visitors ada");
+    let cluster = Cluster::start_plain(gate::half());
+    let stop = Stop::new();
+    let (import, told) = thread::scope(|scope| {
+        scope.spawn(|| {
+            while !stop.told() {
+                // PFCOUNT leaves its result in the value there, and not here.
+                for line in ["MULTI", "PFMERGE visitors", "PFCOUNT visitors", "EXEC"] {
+                    theirs.line(line);
+                }
+            }
+        });
+        let _ended = stop.at_end();
+        follow(&cluster, &redis)
+    });
+    process::signal(import.id(), Signal::SIGINT);
+    let output = import.wait_with_output().expect("it ends");
+    assert!(output.status.success(), "{}", text(&output));
+    assert!(told.last().is_some_and(|line| line.ends_with("1 keys are the same")), "{told:?}");
+    assert!(!redis.folder.path().join("dump.rdb").exists(), "its next start would load it");
+}
+
+#[test]
 fn a_replica_is_followed_and_what_is_refused_is_made_up_for() {
-    let at_once = ["--repl-diskless-sync-delay", "0"];
-    let Some(master) = Redis::start_with(&at_once) else { return };
-    let Some(replica) = Redis::start_with(&at_once) else { return };
+    let Some(master) = Redis::start_with(&AT_ONCE) else { return };
+    let Some(replica) = Redis::start_with(&["--repl-diskless-sync", "no"]) else { return };
     let (mut theirs, mut copy) = (client(&master.address), client(&replica.address));
     assert!(copy.line(&format!("REPLICAOF {}", master.address.replace(':', " "))).is_ok());
     for client in [&mut theirs, &mut copy] {

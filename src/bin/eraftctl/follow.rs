@@ -9,7 +9,9 @@ mod address;
 mod carry;
 mod compare;
 mod copy;
+mod portions;
 mod receive;
+mod rewritten;
 mod spool;
 mod stream;
 mod upstream;
@@ -17,6 +19,7 @@ mod upstream;
 use crate::answer::{Answer, Trouble, print, print_json, say};
 use crate::args::Import;
 use crate::import::{Choice, Counts, Lapses, Opened, change_functions, conclude, load_opened, now};
+use crate::progress::Progress;
 use crate::reach::{Reach, newest};
 pub(crate) use address::Address;
 use bytes::{Bytes, BytesMut};
@@ -215,11 +218,12 @@ impl Following {
         let (mut comparing, mut is_compared, mut until) = (None, false, None);
         let mut told = Instant::now();
         loop {
-            let is_idle = !self.step().await?;
+            let count = self.step().await?;
             if until.is_some_and(|until| self.done() >= until) {
                 return Ok(());
             }
-            if is_idle && comparing.is_none() {
+            // A busy Redis has always written something during the step before.
+            if count < CHUNK_BYTES && comparing.is_none() {
                 comparing = Some(tokio::spawn(compare(self.client.clone(), address.clone())));
                 say(
                     "up to date, and following. Keys are compared now. To switch, stop the application, then press \
@@ -240,16 +244,9 @@ impl Following {
             }
             if told.elapsed() >= WORD {
                 told = Instant::now();
-                // What was just taken may not be counted there yet.
-                let behind = self.received.bytes.load(Relaxed).saturating_sub(self.done());
-                let refused = match self.refused {
-                    0 => String::new(),
-                    count => format!("; {count} were REFUSED, so keys differ"),
-                };
-                let (commands, behind) = (self.commands, bytes(behind));
-                say(&format!("{commands} commands carried over, {behind} to come{refused}"));
+                say(&self.standing());
             }
-            let pause = if is_idle { PAUSE } else { Duration::ZERO };
+            let pause = if count == 0 { PAUSE } else { Duration::ZERO };
             tokio::select! {
                 biased;
                 _ = interrupt.recv(), if until.is_none() => until = Some(self.end(address).await?),
@@ -258,6 +255,20 @@ impl Following {
                 () = sleep(pause) => {}
             }
         }
+    }
+
+    /// How far it is, and what is left for the time in which the application stands still.
+    fn standing(&self) -> String {
+        // What was just taken may not be counted there yet.
+        let behind = bytes(self.received.bytes.load(Relaxed).saturating_sub(self.done()));
+        let mut text = format!("{} commands carried over, {behind} to come", self.commands);
+        if self.lapses.count() > 0 {
+            text += &format!("; {} keys are to be copied anew at the end", self.lapses.count());
+        }
+        if self.refused > 0 {
+            text += &format!("; {} were REFUSED, so keys differ", self.refused);
+        }
+        text
     }
 
     /// Bytes of commands that are carried out.
@@ -270,8 +281,8 @@ impl Following {
         Ok(offset(address).await?.saturating_sub(self.received.start.load(Relaxed)))
     }
 
-    /// Carries out what has come; whether there was anything.
-    async fn step(&mut self) -> Result<bool, Trouble> {
+    /// Carries out what has come; how many bytes that were.
+    async fn step(&mut self) -> Result<usize, Trouble> {
         let begin = self.buffer.len();
         self.buffer.resize(begin + CHUNK_BYTES, 0);
         let count = self.received.spool.take(&mut self.buffer[begin..]);
@@ -311,7 +322,7 @@ impl Following {
                 self.refuse("FUNCTION", &ReplyError::err(why));
             }
         }
-        Ok(count > 0)
+        Ok(count)
     }
 
     /// Nothing is written there any more.
@@ -321,10 +332,13 @@ impl Following {
             return Ok(());
         }
         say(&format!("{} keys may differ, and are copied anew", keys.len()));
+        let (mut done, mut progress) = (0, Progress::new(keys.len() as u64));
         let (sender, mut rounds) = mpsc::channel::<Round>(1);
         let take = move |round| sender.blocking_send(round).is_ok();
         let copying = spawn_blocking(move || copy::copy(&address, &keys, take));
         while let Some(mut round) = rounds.recv().await {
+            progress.tell(done, "keys are copied anew");
+            done += round.len() as u64;
             // No request could carry them.
             for command in round.extract_if(.., |command| command.bytes() > VALUE_BYTES_MAX) {
                 self.refuse(&named(&command), &ReplyError::value_too_large(VALUE_BYTES_MAX as u64));

@@ -131,7 +131,11 @@ pub(crate) async fn load_opened(
     let read = reading.await.map_err(|error| Trouble::new(error.to_string()))?;
     loaded?;
     read.map_err(|error| {
-        Trouble::new(format!("{name} is damaged, and what follows was not imported: {error}"))
+        let what = match error {
+            RdbError::Unsupported(_) => "cannot be read to its end",
+            _ => "is damaged",
+        };
+        Trouble::new(format!("{name} {what}, and what follows was not imported: {error}"))
     })
 }
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// Between two words.
-const WORD: Duration = Duration::from_secs(5);
+pub(crate) const WORD: Duration = Duration::from_secs(5);
 
 /// See the module's first lines.
 #[derive(Debug)]

@@ -1,13 +1,14 @@
 //! Whether keys are the same here and there while both change: those that differ are looked at again.
 
 use super::address::Address;
+use super::portions::{PORTION_BYTES, portions, weigh};
 use super::upstream::Upstream;
 use crate::answer::Trouble;
 use bytes::Bytes;
 use eraft::client::{Client, ClientError};
 use eraft::database::{DATABASES, stored};
 use eraft::kv::{Command, Reply, Words};
-use eraft::rdb::{Part, RdbError, opened, read_value};
+use eraft::rdb::{Part, RdbError, opened, read_value, translated};
 use eraft::text::{Lines, printable};
 use std::time::Duration;
 use tokio::task::spawn_blocking;
@@ -22,8 +23,6 @@ const TRIES_MAX: u32 = 30;
 const PAUSE: Duration = Duration::from_millis(50);
 /// Larger values are not compared: they would have to be held in memory.
 const BYTES_MAX: usize = 1024 * 1024;
-/// What takes more there is not even asked for: Redis serves nobody while it makes a dump.
-const MEMORY_MAX: i64 = 16 * 1024 * 1024;
 const NAMED_MAX: usize = 10;
 
 /// What was found, in a sentence; and the keys that differ, as they are stored.
@@ -108,28 +107,22 @@ fn scan(
 type Dumped = Vec<(Bytes, Option<Bytes>)>;
 
 fn dump(mut redis: Upstream, keys: Vec<Bytes>) -> Result<(Upstream, Dumped), Trouble> {
-    let mut dumped = Vec::with_capacity(keys.len());
-    redis.send_all(keys.iter().map(|key| [&b"MEMORY"[..], b"USAGE", key]))?;
-    let mut asked = Vec::with_capacity(keys.len());
-    for key in keys {
-        match redis.receive()? {
-            Reply::Integer(bytes) if bytes > MEMORY_MAX => dumped.push((key, Some(Bytes::new()))),
-            // Also if this user may not ask.
-            _ => asked.push(key),
+    let weighed = weigh(&mut redis, &keys, |key| key)?.into_iter();
+    // Those are not even asked for: Redis serves nobody while it makes a dump.
+    let (huge, asked): (Vec<_>, _) = weighed.partition(|(_, bytes)| *bytes > PORTION_BYTES);
+    let mut dumped: Dumped = huge.into_iter().map(|(key, _)| (key, Some(Bytes::new()))).collect();
+    for portion in portions(asked) {
+        redis.send_all(portion.iter().map(|key| [&b"DUMP"[..], key]))?;
+        for key in portion {
+            let value = match redis.receive()? {
+                // Only whether it is large counts then.
+                Reply::Bulk(value) if value.len() > BYTES_MAX => Some(Bytes::new()),
+                Reply::Bulk(value) => Some(value),
+                Reply::Nil => None,
+                _ => return Err(redis.trouble("it does not answer DUMP")),
+            };
+            dumped.push((key, value));
         }
-    }
-    redis.send_all(asked.iter().map(|key| [&b"DUMP"[..], key]))?;
-    for key in asked {
-        let value = match redis.receive()? {
-            Reply::Bulk(value) => Some(value),
-            Reply::Nil => None,
-            _ => return Err(redis.trouble("it does not answer DUMP")),
-        };
-        // Only whether it is large counts then.
-        dumped.push((
-            key,
-            value.map(|value| if value.len() > BYTES_MAX { Bytes::new() } else { value }),
-        ));
     }
     Ok((redis, dumped))
 }
@@ -169,12 +162,16 @@ async fn differing(
 
 /// Values that are the same have the same, however they are packed.
 fn digest(payload: &Bytes) -> Option<u64> {
-    let (kind, mut value) = opened(payload).ok()?;
+    let (kind, mut value) = opened(&translated(payload).ok()?).ok()?;
     let (mut sum, mut place) = (0_u64, 0);
     let read = read_value(kind, &mut value, &mut |part| {
         place += 1;
         // Sets and hashes have no order.
         let part = match part {
+            // Redis' PFCOUNT leaves its result in bytes 8 to 15 of a HyperLogLog; ours is a read.
+            Part::Text(text) if text.len() >= 16 && text.starts_with(b"HYLL") => {
+                xxh3_64_with_seed(&text[16..], xxh3_64(&text[..8]))
+            }
             Part::Text(text) => xxh3_64(&text),
             Part::Element(element) => xxh3_64_with_seed(&element, place),
             Part::Member(member) => xxh3_64_with_seed(&member, 1 << 32),

@@ -1,12 +1,14 @@
 //! Single keys of a Redis as they are now.
 
 use super::address::Address;
+use super::portions::{portions, weigh};
 use super::upstream::Upstream;
 use crate::answer::Trouble;
 use crate::import::now;
 use bytes::Bytes;
 use eraft::database::split;
 use eraft::kv::{Command, Reply, Words};
+use eraft::rdb::translated;
 
 /// Keys that are asked for together.
 const KEYS_MAX: usize = 100;
@@ -23,23 +25,37 @@ pub(super) fn copy(
     for keys in keys.chunk_by(|one, other| split(one).0 == split(other).0) {
         redis.ask(&[b"SELECT", split(&keys[0]).0.to_string().as_bytes()])?;
         for keys in keys.chunks(KEYS_MAX) {
-            let names = keys.iter().map(|key| split(key).1);
-            redis.send_all(names.flat_map(|name| [[&b"PTTL"[..], name], [b"DUMP", name]]))?;
-            let (mut round, mut bytes, asked) = (Vec::new(), 0, now());
-            for (left, key) in (0..keys.len()).rev().zip(keys) {
-                let command = copy_of(&mut redis, key, asked)?;
-                bytes += command.bytes();
-                round.push(command);
-                if left == 0 || bytes >= ROUND_BYTES {
-                    bytes = 0;
-                    if !take(std::mem::take(&mut round)) {
-                        return Ok(());
-                    }
+            for keys in portions(weigh(&mut redis, keys, |key| split(key).1)?) {
+                if !copy_some(&mut redis, &keys, &mut take)? {
+                    return Ok(());
                 }
             }
         }
     }
     Ok(())
+}
+
+/// Whether they were taken.
+fn copy_some(
+    redis: &mut Upstream,
+    keys: &[Bytes],
+    take: &mut impl FnMut(Vec<Command>) -> bool,
+) -> Result<bool, Trouble> {
+    let names = keys.iter().map(|key| split(key).1);
+    redis.send_all(names.flat_map(|name| [[&b"PTTL"[..], name], [b"DUMP", name]]))?;
+    let (mut round, mut bytes, asked) = (Vec::new(), 0, now());
+    for (left, key) in (0..keys.len()).rev().zip(keys) {
+        let command = copy_of(redis, key, asked)?;
+        bytes += command.bytes();
+        round.push(command);
+        if left == 0 || bytes >= ROUND_BYTES {
+            bytes = 0;
+            if !take(std::mem::take(&mut round)) {
+                return Ok(false);
+            }
+        }
+    }
+    Ok(true)
 }
 
 fn copy_of(redis: &mut Upstream, key: &Bytes, asked: i64) -> Result<Command, Trouble> {
@@ -49,6 +65,8 @@ fn copy_of(redis: &mut Upstream, key: &Bytes, asked: i64) -> Result<Command, Tro
         (Reply::Error(error), _) | (_, Reply::Error(error)) => return Err(redis.trouble(error)),
         _ => return Ok(Command::Del { keys: vec![key.clone()] }),
     };
+    // What has no translation is refused, and named.
+    let value = translated(&value).unwrap_or(value);
     let deadline = deadline.to_string().into();
     let words = ["RESTORE".into(), key.clone(), deadline, value, "ABSTTL".into(), "REPLACE".into()];
     Ok(Command::Words(Words::new(words.into()).expect("there is RESTORE")))

@@ -4,7 +4,8 @@ use super::address::Address;
 use super::spool::{Spool, nameless};
 use super::upstream::Upstream;
 use crate::answer::{Trouble, say};
-use crate::progress::Progress;
+use crate::progress::{self, Progress};
+use bytes::BytesMut;
 use eraft::rdb::{DumpFile, RdbError};
 use eraft::report::table::bytes;
 use std::fs::File;
@@ -41,43 +42,58 @@ pub(super) fn receive(
     dump: oneshot::Sender<(File, i32)>,
 ) -> Result<(), Trouble> {
     let mut upstream = Upstream::connect(address)?;
-    // Without the word `eof` the dump comes with its length.
-    upstream.ask(&[b"REPLCONF", b"capa", b"psync2"])?;
+    // Without the word `eof` it writes the dump to its own `dump.rdb`, whatever its settings say. One that is
+    // meant to keep nothing would load that at its next start.
+    upstream.ask(&[b"REPLCONF", b"capa", b"eof", b"capa", b"psync2"])?;
+    // Valkey sends fields that expire only to who is as new as they are, and else nothing. Redis answers an error.
+    upstream.send(&[b"REPLCONF", b"version", b"9.0.0"])?;
+    upstream.receive()?;
     upstream.send(&[b"PSYNC", b"?", b"-1"])?;
-    // Empty lines may come first, while it waits for another dump to end.
+    say("it is asked for a dump, which it may take some seconds to begin");
+    // Empty lines may come first, while it waits for other replicas or for another dump to end.
     let answer = upstream.line()?;
     let start = answer.strip_prefix("+FULLRESYNC ").and_then(|rest| rest.split(' ').nth(1));
     let Some(start) = start.and_then(|start| start.parse().ok()) else {
         return Err(upstream.trouble(format_args!("it answers PSYNC with {answer}")));
     };
     received.start.store(start, Relaxed);
-    let line = upstream.line()?;
-    let Some(length) = line.strip_prefix('$').and_then(|length| length.parse().ok()) else {
-        return Err(upstream.trouble(format_args!("instead of its dump it sends {line}")));
-    };
-    let file = take_dump(&mut upstream, length)?;
+    let file = take_dump(&mut upstream)?;
     let database = stream_database(&file);
     let database = database.map_err(|why| upstream.trouble(format_args!("its dump: {why}")))?;
     // Whoever wanted it may have given up.
     let _ = dump.send((file, database));
-    let mut told = Instant::now();
+    // Behind a dump with a mark it sends nothing before the first word.
+    let mut told = None::<Instant>;
     while !received.is_over.load(Relaxed) {
+        if told.is_none_or(|told| told.elapsed() >= WORD) {
+            told = Some(Instant::now());
+            let offset = start + received.bytes.load(Relaxed);
+            upstream.send(&[b"REPLCONF", b"ACK", offset.to_string().as_bytes()])?;
+        }
         if let Some(chunk) = upstream.soon(WAIT)? {
             received.spool.put(&chunk).map_err(local)?;
             received.bytes.fetch_add(chunk.len() as u64, Relaxed);
-        }
-        if told.elapsed() >= WORD {
-            told = Instant::now();
-            let offset = start + received.bytes.load(Relaxed);
-            upstream.send(&[b"REPLCONF", b"ACK", offset.to_string().as_bytes()])?;
         }
     }
     Ok(())
 }
 
-fn take_dump(upstream: &mut Upstream, length: u64) -> Result<File, Trouble> {
+/// It comes from a file, behind its length; or as it is made, between two equal marks.
+fn take_dump(upstream: &mut Upstream) -> Result<File, Trouble> {
+    let (line, mut file) = (upstream.line()?, nameless().map_err(local)?);
+    if let Some(mark) = line.strip_prefix("$EOF:").filter(|mark| !mark.is_empty()) {
+        take_until(upstream, mark.as_bytes(), &mut file)?;
+    } else if let Some(length) = line.strip_prefix('$').and_then(|length| length.parse().ok()) {
+        take_bytes(upstream, length, &mut file)?;
+    } else {
+        return Err(upstream.trouble(format_args!("instead of its dump it sends {line}")));
+    }
+    file.rewind().map_err(local)?;
+    Ok(file)
+}
+
+fn take_bytes(upstream: &mut Upstream, length: u64, file: &mut File) -> Result<(), Trouble> {
     say(&format!("its dump has {}", bytes(length)));
-    let mut file = nameless().map_err(local)?;
     let (mut done, mut progress) = (0, Progress::new(length));
     while done < length {
         let chunk = upstream.some(length - done)?;
@@ -85,8 +101,23 @@ fn take_dump(upstream: &mut Upstream, length: u64) -> Result<File, Trouble> {
         done += chunk.len() as u64;
         progress.tell(done, "the dump is coming");
     }
-    file.rewind().map_err(local)?;
-    Ok(file)
+    Ok(())
+}
+
+fn take_until(upstream: &mut Upstream, mark: &[u8], file: &mut File) -> Result<(), Trouble> {
+    let (mut last, mut done, mut told) = (BytesMut::new(), 0, Instant::now());
+    while last != mark {
+        last.extend_from_slice(&upstream.some(u64::MAX)?);
+        let chunk = last.split_to(last.len().saturating_sub(mark.len()));
+        file.write_all(&chunk).map_err(local)?;
+        done += chunk.len() as u64;
+        if told.elapsed() >= progress::WORD {
+            told = Instant::now();
+            say(&format!("{} of the dump have come", bytes(done)));
+        }
+    }
+    say(&format!("its dump has {}", bytes(done)));
+    Ok(())
 }
 
 fn stream_database(mut dump: &File) -> Result<i32, RdbError> {

@@ -4,6 +4,7 @@
 //! several waits for all before it, and all behind it wait for it. Where one group has all keys, everything keeps its
 //! order and goes together.
 
+use super::rewritten::in_our_words;
 use bytes::Bytes;
 use eraft::ids::Bucket;
 use eraft::kv::functions::FunctionCommand;
@@ -64,8 +65,13 @@ impl Stream {
             self.add(commands);
             return Ok(());
         }
-        let exact = (is(b"XADD") || is(b"XTRIM")).then(|| without_limit(words)).flatten();
-        let words = exact.as_deref().unwrap_or(words);
+        match in_our_words(words) {
+            Some(commands) => commands.iter().try_for_each(|words| self.take_ours(words)),
+            None => self.take_ours(words),
+        }
+    }
+
+    fn take_ours(&mut self, words: &[Bytes]) -> Result<(), ReplyError> {
         let commands = match parse(resolve(words)?, words)? {
             Parsed::Connection(eraft::kv::parse::ConnectionCommand::Select(number)) => {
                 self.database = number;
@@ -133,19 +139,6 @@ impl Stream {
     pub(super) fn rounds(&mut self) -> Vec<Round> {
         self.end_round();
         std::mem::take(&mut self.rounds)
-    }
-}
-
-/// Redis tells its replicas exactly how far it has trimmed, and leaves in the LIMIT that only `~` may have.
-fn without_limit(words: &[Bytes]) -> Option<Vec<Bytes>> {
-    let mut at = 2;
-    loop {
-        at += match &words.get(at)?.to_ascii_uppercase()[..] {
-            b"LIMIT" => return Some([&words[..at], words.get(at + 2..)?].concat()),
-            b"NOMKSTREAM" => 1,
-            b"MAXLEN" | b"MINID" if *words.get(at + 1)? == "=" => 3,
-            _ => return None,
-        };
     }
 }
 

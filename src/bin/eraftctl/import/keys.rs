@@ -8,7 +8,7 @@ use eraft::ids::Bucket;
 use eraft::kv::Command;
 use eraft::kv::functions::Policy;
 use eraft::limits::{PIPELINE_COMMANDS_MAX, VALUE_BYTES_MAX};
-use eraft::rdb::{DumpFile, Part, RdbError, Record, read_value, sealed};
+use eraft::rdb::{DumpFile, Part, RdbError, Record, sealed, translated};
 use eraft::shard::bucket_of;
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -102,7 +102,7 @@ impl Reader {
         }
         let mut value = Value::new(&name, self.choice.replaces, deadline);
         let (steps, mut too_large) = (&self.steps, None);
-        let read = read_value(kind, &mut self.file, &mut |part| match part {
+        let read = self.file.read(kind, &mut |part| match part {
             Part::Text(text) if text.len() > VALUE_BYTES_MAX => {
                 too_large = Some(text.len());
                 Ok(())
@@ -120,6 +120,7 @@ impl Reader {
             }
             (Ok(_), None) => {
                 let whole = self.file.kept().map(|value| sealed(value, self.file.version()));
+                let whole = whole.map(|payload| translated(&payload.into())).transpose()?;
                 let command = value.finish(whole, &self.steps)?;
                 return command.map_or(Ok(()), |command| self.add(name, command));
             }

@@ -124,7 +124,12 @@ impl Lapses {
         }
     }
 
-    /// The keys that have to be copied anew.
+    /// How many keys have to be copied anew.
+    pub(crate) fn count(&self) -> usize {
+        self.lapsed.len()
+    }
+
+    /// Those keys.
     pub(crate) fn into_keys(self) -> Vec<Bytes> {
         self.lapsed.into_iter().collect()
     }

@@ -219,7 +219,7 @@ impl<'a> Value<'a> {
     /// `whole` is the value as it stood in the file, sealed, if that is not too much.
     pub(super) fn finish(
         mut self,
-        whole: Option<Vec<u8>>,
+        whole: Option<Bytes>,
         steps: &mpsc::Sender<Step>,
     ) -> Result<Option<Command>, Stop> {
         let Named { name: key, .. } = self.name;
@@ -239,7 +239,7 @@ impl<'a> Value<'a> {
         }
         if let Some(whole) = whole.filter(|_| self.large.is_none()) {
             let mut restore =
-                vec!["RESTORE".into(), key.clone(), word(deadline), whole.into(), "ABSTTL".into()];
+                vec!["RESTORE".into(), key.clone(), word(deadline), whole, "ABSTTL".into()];
             restore.extend(self.replaces.then(|| "REPLACE".into()));
             return Ok(Some(self.name.placed(command(restore))));
         }
