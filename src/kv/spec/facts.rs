@@ -9,6 +9,10 @@ use bytes::Bytes;
 /// From this feature level on HINCRBY and its kin count as reading their keys.
 const READERS_LEVEL: u32 = 14;
 
+/// The tips of a command that cluster clients send to every node.
+pub(super) const ALL_NODES: &[&str] =
+    &["request_policy:all_nodes", "response_policy:all_succeeded"];
+
 /// Names a command. One per row of the table; subcommands are named by their text.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[expect(missing_docs, reason = "each is the command of that name")]

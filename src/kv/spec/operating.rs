@@ -1,9 +1,12 @@
 //! The commands of those who run the cluster and watch it: users, logs, and what a Sentinel is asked.
 
-use super::facts::{Name, Spec, category, flag};
+use super::facts::{ALL_NODES, Name, Spec, category, flag};
 use flag::{ADMIN, ALLOW_BUSY, FAST, LOADING, NO_MULTI, NOSCRIPT, READONLY, STALE};
 
 const OPEN: u32 = LOADING | STALE;
+/// Each node has figures of its own: cluster clients ask all, and put the answers together so.
+const EACH: &[&str] = &["request_policy:all_nodes", "response_policy:special"];
+const SUM: &[&str] = &["request_policy:all_nodes", "response_policy:agg_sum"];
 const GUARDED: u32 = category::ADMIN | category::DANGEROUS;
 
 const fn server(id: Name, name: &'static str, arity: i8, flags: u32) -> Spec {
@@ -19,7 +22,7 @@ const fn acl(name: &'static str, arity: i8, flags: u32) -> Spec {
     server(Name::Acl, name, arity, flags | NOSCRIPT | OPEN)
 }
 const fn latency(name: &'static str, arity: i8) -> Spec {
-    server(Name::Latency, name, arity, ADMIN | NOSCRIPT | OPEN)
+    server(Name::Latency, name, arity, ADMIN | NOSCRIPT | OPEN).tips(EACH)
 }
 const fn slowlog(name: &'static str, arity: i8) -> Spec {
     server(Name::SlowLog, name, arity, ADMIN | OPEN)
@@ -53,7 +56,7 @@ const LATENCY: &[Spec] = &[
     latency("histogram", -2).since("7.0.0", "Tells how long commands took."),
     latency("history", 3).since("2.8.13", "Lists the spikes of an event."),
     latency("latest", 2).since("2.8.13", "Lists the last spike of each event."),
-    latency("reset", -2).since("2.8.13", "Forgets spikes."),
+    latency("reset", -2).since("2.8.13", "Forgets spikes.").tips(SUM),
 ];
 
 #[rustfmt::skip]
@@ -78,10 +81,11 @@ const SENTINEL: &[Spec] = &[
 
 #[rustfmt::skip]
 const SLOWLOG: &[Spec] = &[
-    slowlog("get", -2).since("2.2.12", "Lists the slow commands, the newest first."),
+    slowlog("get", -2).since("2.2.12", "Lists the slow commands, the newest first.")
+        .tips(&["request_policy:all_nodes"]),
     help(Name::SlowLog, "6.2.0"),
-    slowlog("len", 2).since("2.2.12", "Counts the slow commands."),
-    slowlog("reset", 2).since("2.2.12", "Forgets the slow commands."),
+    slowlog("len", 2).since("2.2.12", "Counts the slow commands.").tips(SUM),
+    slowlog("reset", 2).since("2.2.12", "Forgets the slow commands.").tips(ALL_NODES),
 ];
 
 #[rustfmt::skip]

@@ -1,6 +1,6 @@
 //! The commands on scripts and functions.
 
-use super::facts::{KeySpec, Name, Spec, category, flag};
+use super::facts::{ALL_NODES, KeySpec, Name, Spec, category, flag};
 use category::SCRIPTING;
 use flag::{
     ALLOW_BUSY, DENYOOM, LOADING, MOVABLE_KEYS, NO_MANDATORY_KEYS, NOSCRIPT, READONLY,
@@ -8,7 +8,6 @@ use flag::{
 };
 
 const RUN: u32 = NOSCRIPT | STALE | SKIP_MONITOR | NO_MANDATORY_KEYS | MOVABLE_KEYS;
-const ALL_NODES: &[&str] = &["request_policy:all_nodes", "response_policy:all_succeeded"];
 const ALL_SHARDS: &[&str] = &["request_policy:all_shards", "response_policy:all_succeeded"];
 
 const USED: KeySpec = KeySpec::counted(2, &["RW", "access", "update"]);

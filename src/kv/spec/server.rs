@@ -1,11 +1,13 @@
 //! The commands on the connection and on the node.
 
-use super::facts::{KeySpec, Name, Spec, category, flag};
+use super::facts::{ALL_NODES, KeySpec, Name, Spec, category, flag};
 use category::{CONNECTION, DANGEROUS, TRANSACTION};
 use flag::{ADMIN, ALLOW_BUSY, FAST, LOADING, NO_AUTH, NO_MULTI, NOSCRIPT, READONLY, STALE};
 
 const OPEN: u32 = LOADING | STALE;
 const GREETING: u32 = NOSCRIPT | OPEN | FAST | NO_AUTH | ALLOW_BUSY;
+const EACH_MASTER: &[&str] =
+    &["nondeterministic_output", "request_policy:all_shards", "response_policy:special"];
 const CHANGING: &[&str] = &["nondeterministic_output"];
 const ANY_ORDER: &[&str] = &["nondeterministic_output_order"];
 
@@ -74,19 +76,18 @@ const CONFIG: &[Spec] = &[
     config("resetstat", 2, ADMIN | NOSCRIPT).since("2.0.0", "Sets the statistics back to zero."),
     config("rewrite", 2, ADMIN | NOSCRIPT).since("2.8.0", "Refused: what CONFIG SET changes is kept without it."),
     config("set", -4, ADMIN | NOSCRIPT).since("2.0.0", "Changes settings, at all nodes.")
-        .costs("O(N) for N settings")
-        .tips(&["request_policy:all_nodes", "response_policy:all_succeeded"]),
+        .costs("O(N) for N settings").tips(ALL_NODES),
 ];
 
 const MEASURED: &[KeySpec] = &[KeySpec::new(2, 0, 1, &["RO"])];
 
 #[rustfmt::skip]
 const MEMORY: &[Spec] = &[
-    server(Name::Memory, "doctor", 2, 0).of_level(7).since("4.0.0", "Describes this node's memory to people."),
+    server(Name::Memory, "doctor", 2, 0).of_level(7).since("4.0.0", "Describes this node's memory to people.").tips(EACH_MASTER),
     server(Name::Memory, "help", 2, OPEN).since("4.0.0", "Lists the subcommands."),
     server(Name::Memory, "malloc-stats", 2, 0).of_level(7).since("4.0.0", "Says that the allocator keeps no statistics."),
     server(Name::Memory, "purge", 2, 0).of_level(7).since("4.0.0", "Accepted; the allocator gives memory back by itself."),
-    server(Name::Memory, "stats", 2, 0).of_level(7).since("4.0.0", "Describes this node's memory to clients."),
+    server(Name::Memory, "stats", 2, 0).of_level(7).since("4.0.0", "Describes this node's memory to clients.").tips(EACH_MASTER),
     server(Name::Memory, "usage", -3, READONLY).keys(MEASURED)
         .since("4.0.0", "The bytes that a key and its value take."),
 ];
@@ -123,7 +124,7 @@ pub(super) const COMMANDS: &[Spec] = &[
         .since("2.0.0", "Settings.").costs("depends on the subcommand"),
     server(Name::Info, "info", -1, OPEN).of("server", DANGEROUS)
         .since("1.0.0", "Facts and statistics of this node.")
-        .tips(&["nondeterministic_output", "request_policy:all_shards", "response_policy:special"]),
+        .tips(EACH_MASTER),
     server(Name::Memory, "memory", -2, 0).subcommands(MEMORY)
         .since("4.0.0", "What things cost.").costs("depends on the subcommand"),
     server(Name::Shutdown, "shutdown", -1, ADMIN | NOSCRIPT | OPEN | NO_MULTI | ALLOW_BUSY)

@@ -8,7 +8,7 @@
 use crate::ids::{ClusterId, GroupId, NodeId, Term};
 use crate::shard::address::Address;
 use crate::shard::owners::{Bounds, BucketRange};
-use crate::shard::table::{NodeInfo, Table};
+use crate::shard::table::{GroupInfo, NodeInfo, Table};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -132,12 +132,15 @@ impl ClusterView {
     /// is not heard, if those that are cannot elect: this node may be the one that is cut off.
     fn master(&self, group: GroupId) -> Option<NodeId> {
         self.leader(group).or_else(|| {
-            let replicas = &self.table.groups.get(&group)?.replicas;
-            let is_heard = |node: &NodeId| self.alive.contains(node);
-            let heard = replicas.iter().copied().filter(is_heard).count();
-            let can_elect = 2 * heard > replicas.len();
-            replicas.iter().copied().find(|node| is_heard(node) == can_elect)
+            let info = self.table.groups.get(&group)?;
+            let can_elect = self.hears_majority(info);
+            info.replicas.iter().copied().find(|node| self.alive.contains(node) == can_elect)
         })
+    }
+
+    pub(super) fn hears_majority(&self, info: &GroupInfo) -> bool {
+        let heard = info.replicas.iter().filter(|node| self.alive.contains(node));
+        2 * heard.count() > info.replicas.len()
     }
 
     /// This node's id towards Redis clients: `CLUSTER MYID`.

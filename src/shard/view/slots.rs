@@ -14,7 +14,7 @@ pub struct SlotRange {
     pub to: Bucket,
     /// The leader, or who stands in while there is none.
     pub master: Endpoint,
-    /// Living nodes that hold a replica of any group of this leader, and lead nothing themselves.
+    /// Nodes that hold a replica of any group of this leader, lead nothing themselves, and are not known to be dead.
     pub replicas: Vec<Endpoint>,
 }
 
@@ -133,8 +133,12 @@ impl ClusterView {
         let mut replicas: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
         for (group, &master) in &self.masters {
             let Some(info) = self.table.groups.get(group) else { continue };
+            // Who is cut off cannot tell who is dead, and names all, as in Redis. One of them leads: redis-rb forgets
+            // the nodes that are not named, and never recovers if no master is left.
+            let is_cut_off = !self.hears_majority(info);
             let slaves = info.replicas.iter().chain(&info.observers).filter(|node| {
-                self.alive.contains(node) && matches!(self.role(**node), Role::Slave(_))
+                (is_cut_off || self.alive.contains(node))
+                    && matches!(self.role(**node), Role::Slave(_))
             });
             replicas.entry(master).or_default().extend(slaves);
         }

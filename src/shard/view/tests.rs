@@ -103,7 +103,7 @@ fn a_living_replica_stands_in_during_an_election() {
 #[test]
 fn a_node_that_is_cut_off_sends_clients_elsewhere() {
     let view = view(table(3, 2), &[], &[]);
-    assert_eq!(slots_text(&view), ["n2: 0-16383 n1"]);
+    assert_eq!(slots_text(&view), ["n2: 0-16383 n1 n3"]);
     assert!(view.nodes_text().contains(" master,fail - "));
     assert!(view.info_text(Traffic::default()).contains("cluster_slots_fail:16384\r\n"));
 }
