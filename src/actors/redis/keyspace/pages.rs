@@ -117,7 +117,11 @@ impl Walk {
         if pages.is_empty() {
             return Ok(None);
         }
-        let commands = pages.iter().map(|(group, page)| (*group, Command::Scan(page.clone())));
+        // A group gets the work of one page, however many of its ranges are among them.
+        let commands = pages.iter().map(|(group, page)| {
+            let shares = pages.iter().map(|(other, _)| u32::from(other == group)).sum();
+            (*group, Command::Scan(ScanPage { count: page.count.div_ceil(shares), ..page.clone() }))
+        });
         let (mut replies, mut found) = (send(caller, commands).await.into_iter(), Vec::new());
         for (group, page) in pages {
             let (next, keys) = opened(caller, replies.next())?;
