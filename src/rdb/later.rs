@@ -5,10 +5,10 @@
 
 use super::payload::unsealed;
 use super::reader::{FIELD_DEADLINE_MAX, skip_pieces};
-use super::source::{array, byte, number, text};
+use super::source::{array, number, text};
 use super::streams::{self, Version};
 use super::{Consumer, Delivery, Group, Kind, NodeSizes, Part, RdbError, Source, Writer};
-use super::{VERSION_NEWEST, byte_of, read_value, sealed, version_of};
+use super::{LIBRARY, VERSION_NEWEST, byte_of, read_value, sealed, version_of};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 
@@ -97,7 +97,7 @@ pub(super) fn skip_attached(source: &mut dyn Source) -> Result<(), RdbError> {
     Ok(())
 }
 
-/// What DUMP has answered in any version, as RESTORE takes it.
+/// What DUMP or FUNCTION DUMP has answered in any version, as nodes take it.
 ///
 /// # Errors
 /// When it is damaged, or something that we do not have.
@@ -106,12 +106,11 @@ pub fn translated(payload: &Bytes) -> Result<Bytes, RdbError> {
     if version <= VERSION_NEWEST {
         return Ok(payload.clone());
     }
-    let mut value = whole.clone();
-    let kind = byte(&mut value)?;
-    if let Some(Layout::Known) = layout(version, kind) {
+    let is_known = |kind| kind == LIBRARY || matches!(layout(version, kind), Some(Layout::Known));
+    let Some(kind) = whole.first().copied().filter(|kind| !is_known(*kind)) else {
         return Ok(sealed(whole.into(), VERSION_NEWEST).into());
-    }
-    let mut parts = Vec::new();
+    };
+    let (mut value, mut parts) = (whole.slice(1..), Vec::new());
     let kind = read(version, kind, &mut value, &mut |part| {
         parts.push(part);
         Ok::<_, RdbError>(())

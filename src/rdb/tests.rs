@@ -222,6 +222,14 @@ fn fields_of_later_versions_keep_their_deadlines() {
 }
 
 #[test]
+fn libraries_of_later_versions_are_as_they_were() {
+    let mut writer = Writer::default();
+    writer.library(b"text");
+    let payload = translated(&sealed(writer.bytes, 14).into()).unwrap();
+    assert_eq!(libraries(&payload, 1_000).unwrap(), ["text"]);
+}
+
+#[test]
 fn streams_of_redis_8_keep_what_is_pending() {
     // Consumer c has read 1-1 and 2-1, and given the first back by XNACK.
     let given_back = b"\x1b\x01\x10\0\0\0\0\0\0\0\x01\0\0\0\0\0\0\0\x01&&\0\0\0\x0f\0\x02\x01\0\x01\

@@ -59,9 +59,11 @@ pub(crate) fn files(chance: &mut Chance) {
     let _ = read(&bytes);
     // The same bytes as a single value, whose checksum is right: of types of later versions, and of an earlier one.
     for (kind, version) in [(22, 80), (26, 13), (27, 14), (28, 14)] {
-        let value = bytes.get(chance.below(bytes.len() as u64 + 1) as usize..).unwrap_or_default();
+        let value = &bytes[chance.below(bytes.len() + 1)..];
         if let Ok(payload) = translated(&sealed([&[kind], value].concat(), version).into()) {
-            opened(&payload).expect("nodes know its version");
+            let (kind, mut value) = opened(&payload).expect("nodes know its version");
+            read_value(kind, &mut value, &mut |_| Ok::<_, RdbError>(())).expect("and its type");
+            assert!(value.is_empty());
         }
     }
     if let Ok((kind, mut value)) = opened(&sealed(bytes, 9).into()) {

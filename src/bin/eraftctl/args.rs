@@ -48,7 +48,7 @@ pub(crate) enum Command {
     Scan(Scan),
     /// Takes over the keys of a Redis: from its dump file, or from the Redis itself.
     ///
-    /// Reads dump.rdb as Redis up to 7.4 writes it upon BGSAVE. Keys that are there already stay
+    /// Reads dump.rdb as Redis or Valkey write it upon BGSAVE. Keys that are there already stay
     /// as they are, unless --replace is given. Exit code 1: there were some. 2: something was
     /// not imported, and is named. --timeout is for each batch.
     ///

@@ -355,7 +355,7 @@ impl Following {
     fn miss(&mut self, command: &Command, error: &ReplyError) {
         self.lapses.missed(command);
         // Before 7.0 Redis may send a script itself, and not what it did.
-        if command.has_script() {
+        if rewritten::has_their_script(command) {
             return self.refuse("a script, which may write keys that it does not name,", error);
         }
         self.missed += 1;

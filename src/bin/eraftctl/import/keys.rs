@@ -8,7 +8,7 @@ use eraft::ids::Bucket;
 use eraft::kv::Command;
 use eraft::kv::functions::Policy;
 use eraft::limits::{PIPELINE_COMMANDS_MAX, VALUE_BYTES_MAX};
-use eraft::rdb::{DumpFile, Part, RdbError, Record, sealed, translated};
+use eraft::rdb::{DumpFile, Part, RdbError, Record, sealed};
 use eraft::shard::bucket_of;
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -120,7 +120,6 @@ impl Reader {
             }
             (Ok(_), None) => {
                 let whole = self.file.kept().map(|value| sealed(value, self.file.version()));
-                let whole = whole.map(|payload| translated(&payload.into())).transpose()?;
                 let command = value.finish(whole, &self.steps)?;
                 return command.map_or(Ok(()), |command| self.add(name, command));
             }

@@ -4,7 +4,7 @@
 use super::steps::{Named, Step, Stop};
 use bytes::Bytes;
 use eraft::kv::{Command, Condition, Deadline, Digest, Eval, ExpireCondition, Expiry, Words};
-use eraft::rdb::{Delivery, Group, History, Part};
+use eraft::rdb::{Delivery, Group, History, Part, translated};
 use eraft::shard::bucket_of;
 use tokio::sync::mpsc;
 
@@ -219,7 +219,7 @@ impl<'a> Value<'a> {
     /// `whole` is the value as it stood in the file, sealed, if that is not too much.
     pub(super) fn finish(
         mut self,
-        whole: Option<Bytes>,
+        whole: Option<Vec<u8>>,
         steps: &mpsc::Sender<Step>,
     ) -> Result<Option<Command>, Stop> {
         let Named { name: key, .. } = self.name;
@@ -238,6 +238,7 @@ impl<'a> Value<'a> {
             return Ok(None);
         }
         if let Some(whole) = whole.filter(|_| self.large.is_none()) {
+            let whole = translated(&whole.into())?;
             let mut restore =
                 vec!["RESTORE".into(), key.clone(), word(deadline), whole, "ABSTTL".into()];
             restore.extend(self.replaces.then(|| "REPLACE".into()));
