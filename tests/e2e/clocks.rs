@@ -96,6 +96,9 @@ fn set_right(wrong_by: i64) {
         assert!(cluster.client(1).command(&["SET", key, "0"]).is_ok());
     }
     clocks.set(0);
+    // A native client has its own clock, which is right. It comes before the nodes have told each other theirs.
+    let appended = cluster.ctl(&["append", "native", "5"]);
+    assert!(appended.status.success(), "{}", outside::text(&appended));
     for node in 1..=NODES {
         let mut client = cluster.client(node);
         let begun = Instant::now();
@@ -105,9 +108,6 @@ fn set_right(wrong_by: i64) {
         }
         assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
     }
-    // A native client has its own clock, which is right.
-    let appended = cluster.ctl(&["append", &keys[0], "5"]);
-    assert!(appended.status.success(), "{}", outside::text(&appended));
 
     let mut client = cluster.client(2);
     let (mortal, later) = (&keys[1], seconds() + 100);

@@ -14,13 +14,15 @@ use crate::net::message::{AdminResponse, Ask, Outcome, Refusal, Work};
 use crate::time::UnixMillis;
 use std::collections::BTreeMap;
 use std::pin::pin;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// A frame, but for the wrapping of all outcomes.
 const REPLIES_BYTES_MAX: usize = limits::FRAME_BYTES_MAX - 64 * limits::PIPELINE_COMMANDS_MAX;
 /// What is settled waits so long for the rest: less than a client does, which asks again for that alone. So a
 /// group that is away does not keep back what the others have done.
 const PATIENCE: Duration = Duration::from_millis(1_500);
+/// Within this time the pulses of the other nodes have told their clocks.
+const HEARD: Duration = limits::TICK.saturating_mul(limits::ELECTION_TICKS);
 
 /// Answers with an outcome for each. Once the asker is `gone`, its units are recalled.
 pub(super) async fn execute(
@@ -78,12 +80,21 @@ async fn answer(router: &Router, asks: Vec<Ask>, recall: &Recall) -> AdminRespon
 
 async fn carry_out(router: &Router, units: Vec<(Target, Work)>, recall: &Recall) -> Vec<Outcome> {
     let mut outcomes = submit(router, units.clone(), recall).await;
+    // If this node's clock is right and that of most is not, they may just have been set, and not have said so yet.
+    let is_cured = |clock| {
+        let mut all = units.iter().zip(&outcomes);
+        all.any(|((_, work), outcome)| in_group_time(outcome, work, clock).is_some())
+    };
+    let began = Instant::now();
+    while !is_cured(router.clock()) && is_cured(router.shared().wall()) && began.elapsed() < HEARD {
+        tokio::time::sleep(limits::TICK).await;
+    }
     let clock = router.clock();
     let (places, again): (Vec<usize>, Vec<_>) = units
         .into_iter()
         .enumerate()
         .filter_map(|(place, (target, work))| {
-            Some((place, (target, in_group_time(&outcomes[place], work, clock)?)))
+            Some((place, (target, in_group_time(&outcomes[place], &work, clock)?)))
         })
         .unzip();
     if !again.is_empty() {
@@ -162,10 +173,11 @@ fn for_client(reply: Reply, news: &mut Vec<News>) -> Reply {
 /// The work as the group should have been given it, if it was refused because of the group's time
 /// alone. What is too old by the nodes' clocks as well stays refused: it may have been carried out,
 /// and be forgotten.
-fn in_group_time(outcome: &Outcome, mut work: Work, clock: UnixMillis) -> Option<Work> {
+fn in_group_time(outcome: &Outcome, work: &Work, clock: UnixMillis) -> Option<Work> {
     let Outcome::Done(replies) = outcome else { return None };
     let [Reply::Error(error)] = replies.as_slice() else { return None };
     let time = refused_by_time(error)?;
+    let mut work = work.clone();
     let Work::Keys(asks) = &mut work else { return None };
     let session = asks.first_mut()?.session.as_mut()?;
     let left = session.expires.0.checked_sub(clock.0)?;
@@ -204,7 +216,7 @@ mod tests {
         let refused = |why: &str| Outcome::Done(vec![ReplyError::outcome_unknown(why).into()]);
         let old = refused("the request is too old by the group's time, 7200000ms");
         let clock = UnixMillis(10_000);
-        let moved = |outcome: &Outcome, at| in_group_time(outcome, expires(at), clock);
+        let moved = |outcome: &Outcome, at| in_group_time(outcome, &expires(at), clock);
         assert_eq!(moved(&old, 70_000), Some(expires(7_260_000)));
         assert_eq!(moved(&old, 10_000), None, "it is too old by any clock");
         assert_eq!(moved(&old, 9_999_999), None, "its client's clock is wrong");
