@@ -51,6 +51,11 @@ fn each_setting_and_each_field_of_info_of_redis_can_be_read() {
     let names = theirs.lines().filter_map(|line| Some(line.split_once(':')?.0));
     let missing: Vec<_> = names.filter(|name| !ours.contains(&format!("\n{name}:"))).collect();
     assert!(theirs.lines().count() > 150 && missing.is_empty(), "{missing:?}");
+    let ours = Cluster::shared().client(1).line("MEMORY STATS");
+    let theirs = Client::connect(&redis.address).expect("it listens").line("MEMORY STATS");
+    let missing: Vec<_> =
+        theirs.items().iter().step_by(2).filter(|name| ours.get(&name.text()).is_none()).collect();
+    assert!(theirs.items().len() > 50 && missing.is_empty(), "{missing:?}");
 }
 
 #[test]

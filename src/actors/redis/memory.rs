@@ -88,6 +88,19 @@ impl Memory {
             .to_vec();
         fields.push((Reply::text("dataset.percentage"), Reply::Double(self.dataset_percent())));
         fields.push((Reply::text("peak.percentage"), Reply::Double(self.percent_of_peak())));
+        // As in INFO: what is used and what is resident are one. Clients that take the reply apart count on these.
+        for name in ["allocator.allocated", "allocator.active", "allocator.resident"] {
+            fields.push((Reply::text(name), Reply::Integer(self.resident.cast_signed())));
+        }
+        for (ratio, bytes) in [
+            ("allocator-fragmentation.ratio", "allocator-fragmentation.bytes"),
+            ("allocator-rss.ratio", "allocator-rss.bytes"),
+            ("rss-overhead.ratio", "rss-overhead.bytes"),
+            ("fragmentation", "fragmentation.bytes"),
+        ] {
+            fields.push((Reply::text(ratio), Reply::Double(1.0)));
+            fields.push((Reply::text(bytes), Reply::Integer(0)));
+        }
         Reply::Map(fields)
     }
 
