@@ -17,16 +17,17 @@ mod source;
 mod streams;
 #[cfg(test)]
 mod tests;
+mod translation;
 mod writer;
 
 pub use file::{DumpFile, Record, checksum};
-pub use later::translated;
 pub use output::DumpOutput;
 pub use pairs::Pairs;
 pub use payload::{Seal, as_file, libraries, opened, sealed};
 pub use reader::{has_expiring_fields, read_value};
 pub use source::Source;
 pub use streams::NodeSizes;
+pub use translation::translated;
 pub use writer::{Writer, byte_of, version_of};
 
 use bytes::Bytes;
