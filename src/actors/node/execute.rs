@@ -85,11 +85,11 @@ async fn carry_out(router: &Router, units: Vec<(Target, Work)>, recall: &Recall)
         let mut all = units.iter().zip(&outcomes);
         all.any(|((_, work), outcome)| in_group_time(outcome, work, clock).is_some())
     };
-    let began = Instant::now();
-    while !is_cured(router.clock()) && is_cured(router.shared().wall()) && began.elapsed() < HEARD {
+    let (began, mut clock) = (Instant::now(), router.clock());
+    while !is_cured(clock) && is_cured(router.shared().wall()) && began.elapsed() < HEARD {
         tokio::time::sleep(limits::TICK).await;
+        clock = router.clock();
     }
-    let clock = router.clock();
     let (places, again): (Vec<usize>, Vec<_>) = units
         .into_iter()
         .enumerate()

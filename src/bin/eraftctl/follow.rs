@@ -31,6 +31,7 @@ use eraft::kv::{Command, Reply, ReplyError};
 use eraft::limits::{BUCKETS, VALUE_BYTES_MAX};
 use eraft::net::resp::{Decoder, Limits};
 use eraft::report::table::bytes;
+use eraft::shard::Bounds;
 use eraft::text::{Lines, printable};
 use receive::{Received, receive};
 use serde_json::json;
@@ -65,7 +66,7 @@ pub(crate) async fn run(
     let client = reach.client().await?;
     let table = newest(&client).await?;
     let has_one_group =
-        table.data_groups().any(|(group, _)| table.bucket_count(group) == u32::from(BUCKETS));
+        table.owners.counts(Bounds::Actual).into_values().any(|count| count == u32::from(BUCKETS));
     if has_keys(reach).await {
         say(
             "the cluster has keys already. Those that this Redis does not have stay, also if it has deleted them \

@@ -11,7 +11,7 @@ pub(crate) const WORD: Duration = Duration::from_secs(5);
 /// See the module's first lines.
 #[derive(Debug)]
 pub(crate) struct Progress {
-    /// All of it, in bytes, if only about.
+    /// All of it, in bytes or keys, if only about.
     length: u64,
     begun: Instant,
     told: Instant,
@@ -23,7 +23,7 @@ impl Progress {
         Self { length, begun: now, told: now }
     }
 
-    /// So many bytes are done; `what` comes of them.
+    /// So much is done; `what` comes of them.
     pub(crate) fn tell(&mut self, position: u64, what: impl Display) {
         if self.told.elapsed() < WORD {
             return;

@@ -74,7 +74,7 @@ fn beginnings<'a>(
 fn opened(caller: &Caller, reply: Option<Reply>) -> Result<(u64, Vec<Reply>), Reply> {
     let malformed = || ReplyError::err("a malformed page").into();
     let mut parts = match reply {
-        Some(Reply::Array(parts)) => parts,
+        Some(Reply::Array(parts)) if parts.len() == 2 => parts,
         Some(error @ Reply::Error(_)) => return Err(error),
         _ => return Err(malformed()),
     };
