@@ -108,6 +108,9 @@ fn set_right(wrong_by: i64) {
         }
         assert!(begun.elapsed() < Duration::from_secs(5), "{:?}", begun.elapsed());
     }
+    // And again when they have.
+    let appended = cluster.ctl(&["append", &keys[0], "5"]);
+    assert!(appended.status.success(), "{}", outside::text(&appended));
 
     let mut client = cluster.client(2);
     let (mortal, later) = (&keys[1], seconds() + 100);

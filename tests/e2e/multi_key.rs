@@ -234,12 +234,13 @@ fn keys_are_found_and_counted_when_no_two_neighbouring_buckets_have_one_group() 
     let found = client.line("KEYS *");
     assert_eq!(found.items().len(), all.len());
     assert_eq!(found.items().iter().map(Reply::text).collect::<BTreeSet<_>>(), all);
-    for line in ["SELECT 1", "SET alone v"] {
+    for line in ["SELECT 1", "SET alone v EX 1000"] {
         assert!(client.line(line).is_ok());
     }
+    // That one expires is known only if it was found.
     eventually("each database has its count", || {
         let text = client.line("INFO keyspace").text();
-        text.contains("db0:keys=3000,") && text.contains("db1:keys=1,")
+        text.contains("db0:keys=3000,") && text.contains("db1:keys=1,expires=1,")
     });
 }
 

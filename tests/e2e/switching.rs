@@ -117,7 +117,7 @@ fn a_running_redis_is_followed_until_the_application_switches() {
 }
 
 #[test]
-fn a_redis_that_never_rests_is_caught_up_with_and_left_as_it_was() {
+fn a_counted_hyperloglog_is_the_same_and_the_redis_writes_no_file() {
     let Some(redis) = Redis::start_with(&AT_ONCE) else { return };
     let mut theirs = client(&redis.address);
     theirs.line("PFADD visitors ada");
