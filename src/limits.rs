@@ -149,6 +149,11 @@ pub const ELECTION_TICKS: u32 = 16;
 /// How long a leader may serve reads on the word of a quorum, from the sending of the heartbeat that the
 /// quorum answered. Those who gave their word keep it for an election time-out of their own clocks.
 pub const LEASE: Duration = Duration::from_millis(600);
+/// A busy leader serves the voters that a majority does without once in so many milliseconds, unless it is told
+/// otherwise. So long a client may wait when a quicker voter stalls.
+pub const THRIFT_MILLIS: u64 = 10;
+/// The most that it may be told: the time between two heartbeats.
+pub const THRIFT_MILLIS_MAX: u64 = 100;
 /// Ticks between two signs of life from one node to another.
 pub const PULSE_TICKS: u32 = 2;
 /// Ticks between two looks at what the metrics say.

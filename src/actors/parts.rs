@@ -88,6 +88,8 @@ pub struct Requests {
     pub on_leases: AtomicBool,
     /// Units of reads that were. Written by the groups' actors.
     pub served_on_leases: AtomicU64,
+    /// See [`crate::raft::Raft::set_thrift`]. Written once, at start.
+    pub thrift_millis: AtomicU64,
     /// On a helper node alone: units of reads of its own clients since it last looked, by group.
     pub(super) reads: OnceLock<Mutex<BTreeMap<GroupId, u64>>>,
 }

@@ -76,6 +76,9 @@ impl Raft {
         } else {
             self.send(from, MessageBody::PreVoteResponse { granted: false });
             self.tell_committed(from, last.0);
+            if free {
+                self.stand_sooner();
+            }
         }
     }
 

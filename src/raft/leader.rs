@@ -5,7 +5,7 @@ use super::config::Config;
 use super::entry::{Entry, EntryKind, Membership};
 use super::lease::LeaseState;
 use super::log::Log;
-use super::message::{Message, MessageBody};
+use super::message::MessageBody;
 use super::progress::{News, Progress};
 use super::quorum::{VoteResult, joint_reached, joint_vote};
 use super::read::Reads;
@@ -299,30 +299,27 @@ impl Raft {
                 peer.retry = true;
             }
             self.start_another_round();
-            self.send_heartbeats(false);
+            self.send_heartbeats();
             self.ask_secretaries();
         }
     }
 
-    /// A heartbeat, with the newest round of reads, to every peer; between the ordinary ones only to
-    /// those who can `confirm` the round: voters that are not taken for dead.
-    pub(super) fn send_heartbeats(&mut self, confirm: bool) {
+    /// A heartbeat to every peer.
+    pub(super) fn send_heartbeats(&mut self) {
+        (0..self.peer_count()).for_each(|at| self.send_heartbeat(at));
+    }
+
+    /// A heartbeat, with the newest round of reads, to the peer at this place.
+    pub(super) fn send_heartbeat(&mut self, at: usize) {
         let RoleState::Leader(leader) = &mut self.role else {
             return;
         };
         let round = leader.reads.round();
-        for peer in &mut leader.peers {
-            if !confirm || (!peer.learner && peer.is_alive(&self.config)) {
-                // What the peer is not known to have, it cannot be told to be committed.
-                let commit = peer.matched.min(self.log.commit());
-                peer.told(commit);
-                self.outbox.messages.push(Message {
-                    from: self.config.id,
-                    to: peer.id,
-                    term: self.term,
-                    body: MessageBody::Heartbeat { commit, round },
-                });
-            }
-        }
+        let peer = &mut leader.peers[at];
+        // What the peer is not known to have, it cannot be told to be committed.
+        let (to, commit) = (peer.id, peer.matched.min(self.log.commit()));
+        peer.told(commit);
+        peer.lacks_round = false;
+        self.send(to, MessageBody::Heartbeat { commit, round });
     }
 }

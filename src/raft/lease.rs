@@ -110,8 +110,8 @@ impl Leader {
 }
 
 impl Raft {
-    /// Tells the time: to be called before anything else that happens at that time. Only leases depend
-    /// on it. An earlier time than the last one is ignored.
+    /// Tells the time: to be called before anything else that happens at that time. Only leases and
+    /// [thrift](Raft::set_thrift) depend on it. An earlier time than the last one is ignored.
     pub fn set_clock(&mut self, millis: u64) {
         self.clock = self.clock.max(millis);
     }

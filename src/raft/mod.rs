@@ -45,6 +45,7 @@
 //! 13. **Tell the time**, if leases are on ([`Config::lease`]): [`Raft::set_clock`] before the other
 //!     calls; and ask [`Raft::lease_holds`] again when the answer to a read by lease is ready. A node that
 //!     is started with leases off, and had them on before, must wait for an election time-out first.
+//!     With [`Raft::set_thrift`], tell it too, and ask for work again at [`Raft::held_until`].
 //!
 //! # The loop
 //!
@@ -137,6 +138,7 @@
 //! | `recovery` | going on alone when a majority is lost for good |
 //! | `leader`, `uncommitted`, `transfer`, `quiet` | leading |
 //! | `replication`, `progress`, `inflights`, `snapshot` | bringing followers up to date |
+//! | `thrift` | sending seldom to the voters that a quorum does without |
 //! | `follower` | following |
 //! | `observer` | replicas outside the membership, for reading |
 //! | `secretary`, `staff`, `relay` | sending by way of others |
@@ -183,6 +185,7 @@ pub mod storage;
 mod terms;
 #[cfg(test)]
 mod tests;
+mod thrift;
 mod transfer;
 mod uncommitted;
 mod writes;

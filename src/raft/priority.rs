@@ -54,7 +54,7 @@ impl Raft {
     }
 
     /// What decides who is preferred; the fit before the unfit.
-    fn rank(&self, id: NodeId) -> (bool, u32) {
+    pub(super) fn rank(&self, id: NodeId) -> (bool, u32) {
         (!self.unfit.contains(&id), self.priority(id))
     }
 

@@ -18,6 +18,7 @@ use super::entry::{Entry, Membership};
 use super::inflights::{Inflights, sending_ticks};
 use super::log::Log;
 use super::staff::Relay;
+use super::thrift::Pace;
 use crate::ids::{Index, NodeId};
 
 /// See the module.
@@ -98,6 +99,11 @@ pub(super) struct Progress {
     pub(super) round: u64,
     /// The newest one with which it has bound itself to this leader.
     pub(super) bound_round: u64,
+    /// The newest round was kept back from it.
+    pub(super) lacks_round: bool,
+    /// How it is served with entries, and with rounds.
+    pub(super) entries_pace: Pace,
+    pub(super) rounds_pace: Pace,
     /// The secretary that serves it, while it is streamed to; `None`: it is served directly.
     pub(super) relay: Option<Relay>,
     /// Ticks for which it is not to be served by a secretary.
@@ -130,6 +136,9 @@ impl Progress {
             probes: 0,
             round: 0,
             bound_round: 0,
+            lacks_round: false,
+            entries_pace: Pace::default(),
+            rounds_pace: Pace::default(),
             relay: None,
             direct_ticks: 0,
             is_far: false,

@@ -14,6 +14,7 @@ use super::queue::pop_front_if;
 use super::replica::Raft;
 use super::role::RoleState;
 use super::step::StepError;
+use super::thrift::Thrift;
 use crate::controls::{Control, active};
 use crate::ids::{Index, NodeId};
 use std::collections::VecDeque;
@@ -118,6 +119,16 @@ impl Leader {
     /// Whether reads wait that could have a round of their own now.
     pub(super) fn can_start_round(&self, log: &Log) -> bool {
         self.reads.under_way.is_empty() && self.has_readers(log)
+    }
+
+    /// Whether a round is under way that this peer could confirm, and was not sent.
+    pub(super) fn owes_round(&self, peer: &Progress) -> bool {
+        peer.lacks_round && !self.reads.under_way.is_empty()
+    }
+
+    /// Whether that round is not kept back from it.
+    pub(super) fn may_send_round(&self, peer: &Progress, thrift: Thrift) -> bool {
+        self.owes_round(peer) && peer.rounds_pace.held_until(thrift).is_none()
     }
 
     fn has_readers(&self, log: &Log) -> bool {
@@ -240,9 +251,24 @@ impl Raft {
         };
         if leader.can_start_round(&self.log) {
             leader.reads.start(self.log.commit());
+            for peer in &mut leader.peers {
+                peer.lacks_round = !peer.learner && peer.is_alive(&self.config);
+            }
             self.begin_lease();
-            self.send_heartbeats(true);
             self.confirm_reads();
+        }
+    }
+
+    /// Sends the round that is under way to those who can confirm it: voters that are not taken for dead.
+    pub(super) fn send_round(&mut self) {
+        let thrift = self.thrift();
+        for at in 0..self.peer_count() {
+            if let RoleState::Leader(leader) = &mut self.role
+                && leader.may_send_round(&leader.peers[at], thrift)
+            {
+                leader.peers[at].rounds_pace.served_at = self.clock;
+                self.send_heartbeat(at);
+            }
         }
     }
 

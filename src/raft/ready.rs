@@ -203,6 +203,7 @@ impl Raft {
     /// take them away, saves most allocations. What was left in them is dropped.
     pub fn ready_into(&mut self, ready: &mut Ready) {
         self.start_round();
+        self.send_round();
         self.replicate();
         self.fetch_for_apply();
         self.ready_number.0 += 1;
@@ -267,6 +268,10 @@ impl Raft {
         };
         let news = leader.news(&self.log, &self.config);
         leader.can_start_round(&self.log)
-            || leader.peers.iter().any(|peer| peer.step(&self.log, &self.config, news).is_some())
+            || leader.peers.iter().any(|peer| {
+                let steps = peer.step(&self.log, &self.config, news).is_some();
+                steps && peer.entries_held_until(&self.log, self.thrift()).is_none()
+                    || leader.may_send_round(peer, self.thrift())
+            })
     }
 }

@@ -101,7 +101,7 @@ impl Raft {
             if self.config.step_down_on_removal {
                 if !self.config.eager_commit {
                     // Who is to lead next must learn that this change is committed.
-                    self.send_heartbeats(false);
+                    self.send_heartbeats();
                 }
                 self.become_follower(self.term, None);
             }

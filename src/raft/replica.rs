@@ -45,8 +45,10 @@ pub struct Raft {
     pub(super) election_timeout: u32,
     /// All ticks so far.
     pub(super) ticks: u64,
-    /// The time as the caller told it last, milliseconds; for leases only.
+    /// The time as the caller told it last, milliseconds; for leases and thrift only.
     pub(super) clock: u64,
+    /// The pause between two messages to a voter that a quorum does without, milliseconds.
+    pub(super) pause: u64,
     /// With leases on, no other leader is helped into the lead before this tick.
     pub(super) bound_until: u64,
     /// Who had better not lead for now.
@@ -109,6 +111,7 @@ impl Raft {
             election_timeout,
             ticks: 0,
             clock: 0,
+            pause: 0,
             // Unless it is newborn, it may have answered a leader just before it stopped.
             bound_until: if term > Term(0) { u64::from(config.election_ticks) } else { 0 },
             unfit: Vec::new(),

@@ -24,6 +24,9 @@ impl Raft {
         leader.served = (self.log.last_index(), self.log.commit());
         self.relay(news);
         for at in 0..self.peer_count() {
+            if self.is_held(at) {
+                continue;
+            }
             let mut goes_on = self.replicate_to(at, news);
             while goes_on {
                 goes_on = self.replicate_to(at, News::default());
@@ -53,6 +56,7 @@ impl Raft {
                 let through = if entries { self.log.last_index() } else { Index(0) };
                 let entries = self.log.slice(from_index, through, self.config.append_bytes_max);
                 peer.sent(&entries, self.log.commit());
+                peer.entries_pace.served_at = self.clock;
                 self.send_append(to, from_index.prev(), entries);
             }
             Step::Fetch => {
@@ -128,6 +132,7 @@ impl Raft {
                 if index > self.log.commit() {
                     self.leader_commit();
                 }
+                self.judge_entries(from);
                 self.tell_commit(from);
                 self.finish_transfer(from);
             }
@@ -135,7 +140,12 @@ impl Raft {
         }
     }
 
-    fn peer_count(&self) -> usize {
+    fn is_held(&self, at: usize) -> bool {
+        matches!(&self.role, RoleState::Leader(leader)
+            if leader.peers[at].entries_held_until(&self.log, self.thrift()).is_some())
+    }
+
+    pub(super) fn peer_count(&self) -> usize {
         match &self.role {
             RoleState::Leader(leader) => leader.peers.len(),
             _ => 0,
@@ -174,6 +184,7 @@ impl Raft {
             if bound {
                 peer.bound_round = round;
             }
+            self.judge_round(from);
             self.confirm_reads();
         }
         Ok(())

@@ -74,6 +74,7 @@ impl Raft {
         if let Some(peer) = leader.peer_mut(to) {
             peer.due |= peer.matched < last;
         }
+        self.hurry(to);
         self.finish_transfer(to);
         Ok(())
     }

@@ -6,9 +6,11 @@ use std::thread;
 use std::time::Duration;
 
 use crate::cluster::Cluster;
+use crate::gate;
 use crate::metrics::samples;
 use crate::nodes::{NODES, Nodes};
 use crate::process;
+use crate::status::Group;
 use crate::tracer::Tracer;
 
 const WRITES: usize = 300;
@@ -27,9 +29,6 @@ fn a_majority_syncs_for_every_single_write() {
         return;
     };
 
-    let counted = |cluster: &Nodes| -> f64 {
-        (1..=NODES).map(|n| samples(cluster, n)["eraft_wal_syncs_total"]).sum()
-    };
     let (lines_before, metric_before) = (lines(&traces), counted(&cluster));
     // One connection, one write at a time: no two writes can share a sync.
     let mut client = cluster.client(1);
@@ -48,6 +47,24 @@ fn a_majority_syncs_for_every_single_write() {
         metric <= syncs + usize::from(NODES),
         "the metric counted {metric} syncs, strace {syncs}"
     );
+}
+
+#[test]
+fn the_third_replica_gets_everything_by_fewer_syncs() {
+    let cluster = Cluster::start_with(gate::half(), &["--thrift", "100"]);
+    let (before, mut client) = (counted(&cluster), cluster.client(1));
+    for n in 0..WRITES {
+        assert!(client.command(&["SET", "sync:k", &n.to_string()]).is_ok());
+    }
+    cluster.wait_for_status("all have applied everything", Duration::from_secs(10), |status| {
+        let is_even = |group: &Group| {
+            let even = group.replicas.iter().filter(|replica| replica.applied == group.commit());
+            even.count() == usize::from(NODES)
+        };
+        status.data_groups().all(is_even)
+    });
+    let each = (counted(&cluster) - before) / WRITES as f64;
+    assert!((2.0..2.6).contains(&each), "{each} syncs for each write");
 }
 
 #[test]
@@ -70,6 +87,11 @@ fn a_node_whose_sync_fails_stops_and_its_peers_go_on() {
     assert_eq!(client.command(&["GET", &key]).text(), "after");
     let logs = cluster.node_logs();
     assert!(logs.contains("the node stops. Its peers go on without it"), "{logs}");
+}
+
+/// The syncs of all nodes, by their metric.
+fn counted(cluster: &Nodes) -> f64 {
+    (1..=NODES).map(|node| samples(cluster, node)["eraft_wal_syncs_total"]).sum()
 }
 
 /// How many syncs stand in the traces.

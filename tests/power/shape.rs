@@ -26,6 +26,8 @@ pub(crate) fn shape() -> Shape {
             tail_bytes_max: 4 * 1024,
             ..Config::new(NodeId(0), 0)
         },
+        // Its time passes in ticks alone.
+        thrift: 0,
         log_floor: 0,
         chunk_bytes: limits::CHUNK_BYTES,
     }

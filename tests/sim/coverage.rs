@@ -21,6 +21,7 @@ kinds! {
     SnapshotsSent = "snapshots needed",
     SnapshotsInstalled = "snapshots installed",
     SnapshotsResumed = "snapshots that went on in the middle",
+    ThriftAlarms = "pauses that ended for voters which a quorum did without",
     Compactions = "logs cut at their beginning",
     Fetches = "entries read back from the log",
     Kills = "processes killed",

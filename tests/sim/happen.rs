@@ -33,6 +33,7 @@ impl World {
         match happening {
             Happening::Tick(id, life) => self.tick(id, life),
             Happening::Turn(id, life, part) => return self.turn_of(id, life, part),
+            Happening::ThriftAlarm(id, life, group) => self.thrift_alarm(id, life, group),
             Happening::Deliver(to, Parcel::Word(from, word, [theirs, own])) => {
                 if own == self.disk(to) {
                     self.hear_word(to, from, word, theirs)?;
@@ -126,6 +127,30 @@ impl World {
         self.scan();
         self.plot_ticks(id);
         self.plan(after, Happening::Tick(id, life));
+        self.plan_turns(id);
+    }
+
+    fn set_thrift_alarm(&mut self, id: NodeId, group: GroupId) {
+        let now = self.now;
+        let node = self.node_mut(id);
+        let at = node.process.as_ref().and_then(|process| process.driver(group)?.held_until());
+        if let Some(at) = at
+            && node.thrift_alarms.insert(group)
+        {
+            let after = node.clock.truly(at.since(node.clock.mono(now)) * 1_000);
+            let happening = Happening::ThriftAlarm(id, node.life, group);
+            self.plan(after, happening);
+        }
+    }
+
+    fn thrift_alarm(&mut self, id: NodeId, life: u64, group: GroupId) {
+        if !self.lives(id, life, Happening::ThriftAlarm(id, life, group)) {
+            return;
+        }
+        let node = self.node_mut(id);
+        node.thrift_alarms.remove(&group);
+        node.process.as_mut().expect("it lives").push(group, Event::Alarm);
+        self.coverage.count(Kind::ThriftAlarms);
         self.plan_turns(id);
     }
 
@@ -361,6 +386,7 @@ impl World {
             && let Some(status) = self.node(id).status(group)
         {
             self.stands(group, &status)?;
+            self.set_thrift_alarm(id, group);
         }
         for group in out.holdings {
             if let Some(holdings) = self.node(id).holdings(group).cloned() {

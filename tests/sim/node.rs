@@ -37,6 +37,8 @@ pub(crate) struct Node {
     pub(crate) process: Option<Process>,
     /// Groups that sleep here.
     asleep: BTreeSet<GroupId>,
+    /// Groups that keep messages back, and have a timer for them.
+    pub(crate) thrift_alarms: BTreeSet<GroupId>,
     /// Parts whose next turn is planned already.
     planned: [bool; 4],
     /// The disk was told to fail.
@@ -73,6 +75,7 @@ impl Node {
             poller: Poller::default(),
             table: None,
             asleep: BTreeSet::new(),
+            thrift_alarms: BTreeSet::new(),
             life: 0,
             process: None,
             planned: [false; 4],
@@ -99,6 +102,7 @@ impl Node {
         self.steward = Steward::default();
         self.poller = Poller::default();
         self.asleep.clear();
+        self.thrift_alarms.clear();
         self.paused_until = 0;
         let seed = Chance::new(seed ^ self.life << 32, u64::from(self.id.0)).next();
         let machinery = Machinery::start(self.id, self.life, seed, &self.disks, shape)?;

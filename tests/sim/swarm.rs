@@ -6,6 +6,7 @@ use super::nemesis::Fault;
 use super::network::{FAIR, Weather};
 use super::plots::Plot;
 use eraft::ids::{GroupId, NodeId};
+use eraft::limits;
 use eraft::raft::{Config, Lease, Membership};
 
 /// The groups.
@@ -112,6 +113,7 @@ impl Swarm {
             helpers: Vec::new(),
             options: small_segments(chance.pick(&[16, 32]) * 1024),
             config,
+            thrift: Chance::new(seed, 0x7468_7269).pick(&[0, limits::THRIFT_MILLIS, 40]),
             log_floor: chance.pick(&[0, 0, 1 << 20]),
             chunk_bytes: chance.pick(&[8, 24, 512]) * 1024,
         };

@@ -49,6 +49,8 @@ pub(crate) enum Happening {
     Tick(NodeId, u64),
     /// A part of a node has its turn, in one of the node's lives.
     Turn(NodeId, u64, Part),
+    /// A driver, in one of its node's lives, may send what it has kept back.
+    ThriftAlarm(NodeId, u64, GroupId),
     Deliver(NodeId, Parcel),
     /// To a client.
     Answer(Answer),

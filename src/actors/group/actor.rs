@@ -51,6 +51,8 @@ pub struct GroupActor {
     last_tick: Option<MonoMillis>,
     /// The Raft clock, while the replica is awake.
     ticking: Option<SpawnHandle>,
+    /// The earliest time for which a timer is set, to send what the driver keeps back.
+    thrift_alarm: Option<MonoMillis>,
     /// Ticks until the metrics are published again.
     metrics_in: u32,
     /// Work was handed to the apply thread since the last tick that did not wake it.
@@ -88,6 +90,7 @@ impl GroupActor {
             newest_rows: RowGeneration(0),
             last_tick: None,
             ticking: None,
+            thrift_alarm: None,
             metrics_in: 0,
             apply_unhurried: false,
             median: None,
@@ -361,6 +364,7 @@ impl GroupActor {
                     self.seed.board.fresh.store(is_fresh, Relaxed);
                 }
                 self.keep_time(context);
+                self.set_thrift_alarm(now.mono, context);
                 // A leader sleeps on when a follower dies, and no tick would tell of it.
                 if is_health && self.seed.board.leads() {
                     self.publish_metrics();
@@ -498,6 +502,7 @@ impl Supervised for GroupActor {
     fn restarting(&mut self, _: &mut Self::Context) {
         // `started` runs next, and rebuilds. The context, and every timer in it, is a new one.
         self.core = None;
+        self.thrift_alarm = None;
         if self.ticking.take().is_some() {
             self.seed.shared.life.awake.fetch_sub(1, Relaxed);
         }

@@ -161,7 +161,8 @@ pub(super) async fn build(seed: GroupSeed, generation: Generation) -> Result<Cor
         // is there is heard long before this.
         raft.set_election_timeout(limits::ELECTION_TICKS / 2);
     }
-    let driver = Driver::new(group, node, generation, seed.kind, raft, opened.applied, &sizes);
+    let mut driver = Driver::new(group, node, generation, seed.kind, raft, opened.applied, &sizes);
+    driver.set_thrift(seed.shared.requests.thrift_millis.load(Relaxed));
     let intake = Intake::new(group, opened.newest_rows);
     Ok(Core { driver, line, voters, intake, opened, disk })
 }

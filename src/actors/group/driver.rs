@@ -50,6 +50,9 @@ const DUE_RETRY_MILLIS: u64 = 1_000;
 /// So much log a replica keeps even if nobody is known to need it, bytes: a follower that is away for
 /// some seconds finds what it has missed, and so does everybody if this replica leads next.
 const LOG_FLOOR_BYTES: u64 = limits::LOG_KEPT_BYTES_MAX / 4;
+/// With so many units under way, many share each message: thrift saves nothing then, and the quicker of two busy
+/// followers is worth having.
+const CROWD_UNITS: usize = 64;
 
 /// See the module's first lines.
 #[derive(Debug)]
@@ -100,6 +103,8 @@ pub struct Driver {
     ticked_at: Option<MonoMillis>,
     log: LogSpan,
     log_floor: u64,
+    /// See [`Driver::set_thrift`].
+    thrift_millis: u64,
     log_worth: u64,
     receivers: Receivers,
     /// Up to where the state was last said to be synced.
@@ -169,6 +174,7 @@ impl Driver {
             ticked_at: None,
             log: LogSpan::of(sizes),
             log_floor: LOG_FLOOR_BYTES,
+            thrift_millis: 0,
             log_worth: 0,
             receivers: Receivers::default(),
             state_on_disk: Index(0),
@@ -192,6 +198,11 @@ impl Driver {
     /// needs the next one, for ever.
     pub fn set_log_worth(&mut self, bytes: u64) {
         self.log_worth = bytes;
+    }
+
+    /// The pause of [`Raft::set_thrift`] while few units are under way; 0 unless this is called.
+    pub fn set_thrift(&mut self, millis: u64) {
+        self.thrift_millis = millis;
     }
 
     /// The cluster's feature level, by which entries are written.
@@ -362,6 +373,12 @@ impl Driver {
         self.neighbours.keep_watch(&mut self.raft);
     }
 
+    /// When messages that are kept back may go: [`Event::Alarm`] is wanted then, well before the next tick.
+    #[must_use]
+    pub fn held_until(&self) -> Option<MonoMillis> {
+        self.raft.held_until().map(MonoMillis)
+    }
+
     /// Whether nothing has to be done here until something happens: no ticks are needed.
     #[must_use]
     pub fn is_asleep(&self) -> bool {
@@ -476,6 +493,8 @@ impl Driver {
     /// Ends a turn: units into entries, reads to the core, and the core's wishes carried out.
     fn turn(&mut self, now: Now, out: &mut Effects) {
         self.line.pass_over(now.mono, &mut self.queued);
+        let is_crowded = self.units_under_way() >= CROWD_UNITS;
+        self.raft.set_thrift(if is_crowded { 0 } else { self.thrift_millis });
         let mut ready = std::mem::take(&mut self.ready);
         loop {
             self.pass_on(now.mono);

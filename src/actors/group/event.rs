@@ -53,7 +53,7 @@ impl Fullness {
 pub enum Event {
     /// The Raft clock.
     Tick,
-    /// The time that [`super::driver::Driver::wants_waking`] named has come.
+    /// The time that [`super::driver::Driver::wants_waking`] or [`super::driver::Driver::held_until`] named has come.
     Alarm,
     /// Find out whether this replica has everything that its group has now, if that is not known;
     /// see [`super::driver::Driver::is_fresh`].

@@ -87,13 +87,13 @@ impl Passing {
     }
 }
 
-/// Whether a peer could take over at once, or nearly.
-pub(super) fn could_lead(status: &Status, peer: NodeId) -> bool {
+/// Whether a peer could take over at once, or nearly. Entries that were only kept back from it do not count.
+pub(super) fn could_lead(status: &Status, peer: NodeId, was_held: bool) -> bool {
     status.peers.iter().any(|one| {
         one.id == peer
             && one.state == ProgressState::Replicate
-            && one.next > status.last
-            && one.matched.0 + LAG_MAX >= status.last.0
+            && (was_held || one.next > status.last)
+            && one.matched.0 + LAG_MAX >= one.next.prev().0
             && status.membership.is_voter(peer)
     })
 }

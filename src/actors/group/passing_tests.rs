@@ -30,12 +30,18 @@ struct Trio {
 impl Trio {
     /// Led by the first.
     fn new() -> Self {
+        Self::with_thrift(0)
+    }
+
+    fn with_thrift(millis: u64) -> Self {
         let driver = |node| {
             let mut config = Config::new(node, u64::from(node.0));
             config.eager_commit = false;
             let raft = Raft::new(config, Restored::newborn([ONE, TWO, THREE])).unwrap();
             let applied = Applied::through(LIFE, Index(0));
-            Driver::new(GROUP, node, LIFE, PayloadKind::Keys, raft, applied, &[])
+            let mut driver = Driver::new(GROUP, node, LIFE, PayloadKind::Keys, raft, applied, &[]);
+            driver.set_thrift(millis);
+            driver
         };
         let mut trio = Self {
             drivers: [ONE, TWO, THREE].map(driver).into(),
@@ -148,6 +154,40 @@ fn whoever_asks_while_the_lead_goes_is_served_or_told_where() {
         }
         assert!(trio.outcome(30).is_some() && trio.outcome(31).is_some());
     }
+}
+
+/// Longer than a story lasts, in which each step takes a millisecond.
+const PAUSE: u64 = 100_000;
+
+/// The third lacks a hundred entries, which are kept back from it.
+fn thrifty() -> Trio {
+    let mut trio = Trio::with_thrift(PAUSE);
+    for unit in 0..100 {
+        trio.ask(ONE, unit, append());
+        trio.settle();
+    }
+    assert!(trio.drivers[2].status().last < Index(5));
+    trio
+}
+
+#[test]
+fn the_lead_goes_to_a_voter_from_which_entries_are_kept_back() {
+    // Also when its pause is over, and the alarm has not come yet.
+    for later in [0, PAUSE] {
+        let mut trio = thrifty();
+        trio.now += later;
+        trio.events.push_back((ONE, Event::Transfer(THREE)));
+        trio.settle();
+        assert_eq!(trio.leader(), Some(THREE));
+    }
+}
+
+#[test]
+fn nothing_is_kept_back_while_many_units_are_under_way() {
+    let mut trio = thrifty();
+    (100..200).for_each(|unit| trio.ask(ONE, unit, append()));
+    trio.settle();
+    assert!(trio.drivers[2].status().last > Index(100));
 }
 
 #[test]

@@ -24,7 +24,7 @@
 //!   is [`Watch::heard`]; [`Watch::lead_ended`] when a driver's `Effects::lead` is the end of a lead;
 //! - `Event::Tick` to a driver only while it is not `Driver::is_asleep`; one that falls asleep and does not
 //!   `Driver::knows` the newest health is told that first;
-//! - `Event::Alarm` when the time that `Driver::wants_waking` named has come.
+//! - `Event::Alarm` when the time that `Driver::wants_waking` or `Driver::held_until` named has come.
 //!
 //! A new life of a node begins with a new [`Watch`], [`DiskWatch`] and boot id.
 

@@ -48,6 +48,8 @@ pub struct NodeSettings {
     pub snapshot_bytes_per_second: u64,
     /// Serve reads on leases.
     pub lease_reads: bool,
+    /// See [`crate::raft::Raft::set_thrift`].
+    pub thrift_millis: u64,
     /// Commands that break things on purpose are taken.
     pub debug_commands: bool,
 }

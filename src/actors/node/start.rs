@@ -332,6 +332,7 @@ fn share(
     shared.disk.packs = storage.packs.clone();
     shared.disk.unsure.store(storage.unsure, Relaxed);
     shared.requests.on_leases.store(settings.lease_reads, Relaxed);
+    shared.requests.thrift_millis.store(settings.thrift_millis, Relaxed);
     shared.transfers.set_rate(settings.snapshot_bytes_per_second);
     let mut boots = home.boots();
     boots.begins(boot, storage.found);

@@ -29,6 +29,8 @@ pub(crate) struct Passed {
     pub(crate) snapshot_rate: Option<u32>,
     /// `--lease-reads`.
     pub(crate) lease_reads: bool,
+    /// `--thrift`.
+    pub(crate) thrift: Option<u64>,
     /// `--http-changes`.
     pub(crate) http_changes: bool,
     /// `--log`.
@@ -174,6 +176,9 @@ fn spawn(dir: &Path, whole: &Plan, node: &DevNode, passed: &Passed) -> Result<Ch
     }
     if passed.lease_reads {
         command.arg("--lease-reads");
+    }
+    if let Some(millis) = passed.thrift {
+        command.args(["--thrift", &millis.to_string()]);
     }
     if let Some(rate) = passed.snapshot_rate {
         command.args(["--snapshot-rate", &rate.to_string()]);

@@ -151,6 +151,12 @@ pub(crate) struct Config {
           require_equals = true, action = ArgAction::Set, value_name = "BOOL")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lease_reads: Option<bool>,
+    /// A busy leader serves the replicas that its majority does without only once in so many milliseconds. That
+    /// saves messages and syncs, but clients wait so long when a quicker replica stalls; 0 serves all at once
+    /// [default: 10].
+    #[arg(long, env = "ERAFT_THRIFT", value_name = "MS")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) thrift: Option<u64>,
     /// Take commands that break things on purpose (`eraftctl debug …`).
     #[arg(long, env = "ERAFT_DEBUG_COMMANDS", num_args = 0..=1, default_missing_value = "true",
           require_equals = true, action = ArgAction::Set, value_name = "BOOL")]
@@ -224,6 +230,7 @@ macro_rules! each_setting {
             memory,
             snapshot_rate,
             lease_reads,
+            thrift,
             debug_commands,
             pid_file,
             join,

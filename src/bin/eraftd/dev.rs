@@ -8,6 +8,7 @@ use crate::plan::Plan;
 use crate::run::PRIVATE;
 use crate::trouble::{Trouble, say};
 use crate::{certs, plan, ports, ready};
+use eraft::limits;
 use eraft::shard::{GROUPS_MAX, TOGETHER};
 use eraft::store::private;
 use nix::sys::signal::Signal;
@@ -70,6 +71,9 @@ pub(crate) struct DevArguments {
     /// The nodes serve reads without asking a quorum each time (see `eraftd run --help`).
     #[arg(long)]
     lease_reads: bool,
+    /// Replicas that a majority does without are served once in so many milliseconds (see `eraftd run --help`).
+    #[arg(long, value_name = "MS", value_parser = clap::value_parser!(u64).range(..=limits::THRIFT_MILLIS_MAX))]
+    thrift: Option<u64>,
     /// What all snapshots that a node sends to others may take together, MiB per second [default: 128].
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..))]
     snapshot_rate: Option<u32>,
@@ -159,6 +163,7 @@ fn prepare(arguments: DevArguments, log: &str) -> Result<Dev, Trouble> {
         debug_commands: arguments.debug_commands,
         snapshot_rate: arguments.snapshot_rate,
         lease_reads: arguments.lease_reads,
+        thrift: arguments.thrift,
         http_changes: arguments.http_changes,
         log: log.to_owned(),
     };

@@ -146,8 +146,19 @@ pub(crate) fn check(config: Config) -> Result<NodeSettings, Trouble> {
         memory: config.memory.map(|size| size.0),
         snapshot_bytes_per_second: snapshot_rate(config.snapshot_rate)?,
         lease_reads: config.lease_reads == Some(true),
+        thrift_millis: thrift(config.thrift)?,
         debug_commands: config.debug_commands == Some(true),
     })
+}
+
+fn thrift(millis: Option<u64>) -> Result<u64, Trouble> {
+    let (millis, most) = (millis.unwrap_or(limits::THRIFT_MILLIS), limits::THRIFT_MILLIS_MAX);
+    if millis > most {
+        return Err(Trouble::new(format!(
+            "--thrift {millis} is too long: 0 to {most} milliseconds"
+        )));
+    }
+    Ok(millis)
 }
 
 fn node_id(config: &Config) -> Result<Option<u32>, Trouble> {

@@ -21,4 +21,5 @@ mod script;
 mod sleep;
 mod snapshots;
 mod storage;
+mod thrift;
 mod transfers;

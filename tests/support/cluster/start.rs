@@ -48,6 +48,8 @@ pub(crate) struct Shape {
     pub(crate) options: LogOptions,
     /// With the replica's id and seed put in.
     pub(crate) config: Config,
+    /// See [`Driver::set_thrift`].
+    pub(crate) thrift: u64,
     /// See [`Driver::set_log_floor`].
     pub(crate) log_floor: u64,
     /// Of one chunk of a snapshot.
@@ -288,6 +290,7 @@ impl Machinery {
         let generation = self.generation_of(group);
         let mut driver = Driver::new(group, node, generation, kind, raft, opened.applied, &sizes);
         driver.set_log_floor(self.shape.log_floor);
+        driver.set_thrift(self.shape.thrift);
         driver.set_level(eraft::shard::LEVEL_NEWEST);
         self.intakes.insert(group, Intake::new(group, opened.newest_rows));
         self.rows.insert(group, opened.row_generation);

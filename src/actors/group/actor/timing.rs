@@ -4,7 +4,7 @@ use super::GroupActor;
 use crate::actors::group::event::{Event, Now};
 use crate::actors::supervision::guarded;
 use crate::limits;
-use crate::time::UnixMillis;
+use crate::time::{MonoMillis, UnixMillis};
 use actix::{AsyncContext, Context};
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
@@ -40,6 +40,19 @@ impl GroupActor {
             (true, None) => self.set_alarm(),
             (false, Some(_)) => {}
         }
+    }
+
+    /// What the driver keeps back goes with a timer of its own. One that has become needless is left to run out.
+    pub(super) fn set_thrift_alarm(&mut self, now: MonoMillis, context: &mut Context<Self>) {
+        let Some(at) = self.core.as_ref().and_then(|core| core.driver.held_until()) else { return };
+        if self.thrift_alarm.is_some_and(|planned| planned <= at) {
+            return;
+        }
+        self.thrift_alarm = Some(at);
+        context.run_later(Duration::from_millis(at.since(now)), move |actor, context| {
+            actor.thrift_alarm.take_if(|planned| *planned == at);
+            actor.run(Event::Alarm, context);
+        });
     }
 
     pub(in crate::actors::group) fn stop_time(&mut self, context: &mut Context<Self>) {

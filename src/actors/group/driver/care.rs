@@ -20,10 +20,11 @@ impl Driver {
     /// Begins to hand the lead over, unless the heir is silent or behind: units would wait for nothing. Who
     /// wants it asks again.
     pub(super) fn transfer(&mut self, to: NodeId, now: MonoMillis) {
-        if self.lead.role == Role::Leader
-            && !self.passing.holds()
-            && could_lead(&self.raft.status(), to)
-        {
+        if self.lead.role != Role::Leader || self.passing.holds() {
+            return;
+        }
+        let was_held = self.raft.hurry(to);
+        if could_lead(&self.raft.status(), to, was_held) {
             self.passing = Passing::Finishing { to, since: now };
         }
     }

@@ -26,6 +26,10 @@ const FULL_ENTRY_UNITS: usize = 64;
 const ENTRY_SLACK_BYTES: usize = 1024;
 
 impl Driver {
+    pub(super) fn units_under_way(&self) -> usize {
+        self.line.units() + self.queued.len() + self.proposals.units() + self.reads.units()
+    }
+
     pub(super) fn take(
         &mut self,
         from: ReplyTo,
@@ -33,9 +37,7 @@ impl Driver {
         now: MonoMillis,
         out: &mut Effects,
     ) {
-        let waiting =
-            self.line.units() + self.queued.len() + self.proposals.units() + self.reads.units();
-        let room = limits::GROUP_REQUESTS_MAX.saturating_sub(waiting);
+        let room = limits::GROUP_REQUESTS_MAX.saturating_sub(self.units_under_way());
         let tells_scripts = self.level >= NO_ROOM_LEVEL && self.disk < Fullness::Scant;
         for (position, mut unit) in units.into_iter().enumerate() {
             // Its view was confirmed with the first piece: no lead and no quorum are needed.
