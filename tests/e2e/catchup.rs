@@ -15,6 +15,7 @@ use crate::stop::Stop;
 const VALUE_BYTES: usize = 16 * 1024;
 
 #[test]
+#[ignore = "long, and alone on the machine: run with --ignored"]
 fn a_follower_that_missed_a_lot() {
     let mut cluster = Cluster::start_alone();
     let status = cluster.wait_until_settled();

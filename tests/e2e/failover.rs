@@ -112,6 +112,7 @@ fn write_until_ok(nodes: &Nodes, node: u16, key: &str, done: &AtomicBool) {
 }
 
 #[test]
+#[ignore = "long, and alone on the machine: run with --ignored"]
 fn a_dead_follower_costs_little() {
     let cluster = Cluster::start_alone();
     let status = cluster.wait_until_whole(Duration::from_secs(30));

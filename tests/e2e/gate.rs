@@ -1,12 +1,16 @@
 //! How many tests run at a time. A test takes the whole machine if a busy neighbour would spoil
-//! what it asserts; others take half of it. One that mostly waits fits in beside two of those.
+//! what it asserts; others take half of it. Two that mostly wait fit in beside two of those.
+//!
+//! Long tests that take the whole machine are `#[ignore]`d: `-- --ignored` runs them, as CI does.
 
 use std::sync::{Condvar, Mutex};
 
 use crate::scale;
 
-const PLACES: usize = 5;
-const HALF: usize = 2;
+/// Places for tests that work, and for tests that wait. Neither kind takes the other's, so the processor has work.
+type Places = [usize; 2];
+
+const ALL: Places = [2, 2];
 
 /// The harness has one thread for each processor, and a test that waits here keeps its thread. It reads this
 /// variable in its `main`, so there is no later time to ask for more.
@@ -16,49 +20,50 @@ const HALF: usize = 2;
 static MORE_THREADS: extern "C" fn() = {
     extern "C" fn ask() {
         if std::env::var_os("RUST_TEST_THREADS").is_none() {
-            unsafe { std::env::set_var("RUST_TEST_THREADS", "8") };
+            unsafe { std::env::set_var("RUST_TEST_THREADS", "32") };
         }
     }
     ask
 };
 
-static FREE: Mutex<usize> = Mutex::new(PLACES);
+static FREE: Mutex<Places> = Mutex::new(ALL);
 static CHANGED: Condvar = Condvar::new();
 
 /// Some places, given back when dropped.
-pub(crate) struct Permit(usize);
+pub(crate) struct Permit(Places);
 
 /// For a test that mostly waits for the timers of nodes.
 pub(crate) fn little() -> Permit {
-    take(1)
+    take([0, 1])
 }
 
 /// For any other that does not mind a neighbour.
 pub(crate) fn half() -> Permit {
-    take(HALF)
+    take([1, 0])
 }
 
 /// Waits until nothing else runs.
 pub(crate) fn whole() -> Permit {
-    take(PLACES)
+    take(ALL)
 }
 
 /// For a test whose figures count only at full size: then nothing else runs.
 pub(crate) fn by_size() -> Permit {
-    take(scale::pick(PLACES, HALF))
+    if scale::pick(true, false) { whole() } else { half() }
 }
 
-fn take(places: usize) -> Permit {
+fn take(places: Places) -> Permit {
     let free = FREE.lock().expect("nothing panics under this lock");
-    let mut free =
-        CHANGED.wait_while(free, |free| *free < places).expect("nothing panics under this lock");
-    *free -= places;
+    let lacks = |free: &mut Places| free.iter().zip(places).any(|(free, wanted)| *free < wanted);
+    let mut free = CHANGED.wait_while(free, lacks).expect("nothing panics under this lock");
+    free.iter_mut().zip(places).for_each(|(free, taken)| *free -= taken);
     Permit(places)
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
-        *FREE.lock().expect("nothing panics under this lock") += self.0;
+        let mut free = FREE.lock().expect("nothing panics under this lock");
+        free.iter_mut().zip(self.0).for_each(|(free, taken)| *free += taken);
         CHANGED.notify_all();
     }
 }

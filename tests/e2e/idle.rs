@@ -9,6 +9,7 @@ use crate::process;
 use crate::scale;
 
 #[test]
+#[ignore = "long, and alone on the machine: run with --ignored"]
 fn an_idle_cluster_uses_little_and_its_config_log_does_not_grow() {
     let cluster = Cluster::start_alone();
     // Until leads have been handed to where they belong, and what the start left over is done.

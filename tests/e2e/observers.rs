@@ -69,6 +69,7 @@ fn forwarded(cluster: &Nodes, node: u16) -> f64 {
 }
 
 #[test]
+#[ignore = "long, and alone on the machine: run with --ignored"]
 fn an_observer_reads_what_was_written_a_moment_ago() {
     let (cluster, observer) = start(gate::whole());
     let mut client = cluster.client(observer);

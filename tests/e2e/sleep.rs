@@ -44,6 +44,7 @@ fn write_everywhere(nodes: &Nodes, through: u16, value: &str) {
 }
 
 #[test]
+#[ignore = "long, and alone on the machine: run with --ignored"]
 fn idle_groups_sleep_and_those_of_a_dead_node_find_other_leaders() {
     let groups = scale::pick(1000, 100);
     let cluster = Cluster::start_with(gate::whole(), &["--groups", &groups.to_string()]);

@@ -30,6 +30,7 @@ fn until_quick(client: &mut Client, key: &str, limit: Duration) -> Duration {
 }
 
 #[test]
+#[ignore = "long, and alone on the machine: run with --ignored"]
 fn a_leader_whose_syncs_are_slow_hands_over_and_gets_the_lead_back_when_they_are_not() {
     let cluster = Cluster::start_alone();
     let (leader, key) = led_key(&cluster);

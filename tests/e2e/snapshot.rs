@@ -24,6 +24,7 @@ const RATE: &str = "8";
 const CUT: Duration = Duration::from_secs(6);
 
 #[test]
+#[ignore = "long, and alone on the machine: run with --ignored"]
 fn a_snapshot_goes_on_after_its_link_was_cut() {
     // Alone: a slow sync moves the lead, and the next leader begins anew.
     let mut cluster = Cluster::start_with(gate::whole(), &["--snapshot-rate", RATE]);
