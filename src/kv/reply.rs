@@ -121,6 +121,8 @@ pub struct ReplyError {
     pub text: String,
 }
 
+const DOUBT: &str = "an earlier copy of the request is still on its way";
+
 impl ReplyError {
     /// An error of this code.
     #[must_use]
@@ -155,7 +157,19 @@ impl ReplyError {
         )
     }
 
-    /// Whether it has the first word of one of these two, by which routers and clients act.
+    /// This "not done" of one copy of a request, while another may yet be carried out.
+    #[must_use]
+    pub fn doubted(&self) -> Self {
+        Self::outcome_unknown(format!("{}; {DOUBT}", self.text.trim_end_matches(" (not done)")))
+    }
+
+    /// Whether it is [`ReplyError::doubted`]: who asks again under the same number can learn more.
+    #[must_use]
+    pub fn is_doubted(&self) -> bool {
+        self.code == "UNKNOWN" && self.text.contains(DOUBT)
+    }
+
+    /// Whether it has the first word of "not done" or "outcome unknown", by which routers and clients act.
     #[must_use]
     pub fn is_verdict(&self) -> bool {
         matches!(self.code.as_str(), "TRYAGAIN" | "UNKNOWN")

@@ -105,12 +105,15 @@ async fn carry_out(router: &Router, units: Vec<(Target, Work)>, recall: &Recall)
     outcomes
 }
 
-/// The outcome of each of a unit's commands. A read that found no room behind others is sent again.
+/// The outcome of each of a unit's commands. A read that found no room behind others is sent again, and so is
+/// a write of which this node has a second copy on its way: clients take an error for the last word.
 fn apart(outcome: Outcome, commands: usize) -> Vec<Outcome> {
     let Outcome::Done(replies) = outcome else { return vec![outcome; commands] };
     let own = |(place, reply): (usize, Reply)| {
         if place > 0 && reply.is_too_large() {
             Outcome::NotDone(Refusal::Busy)
+        } else if matches!(&reply, Reply::Error(error) if error.is_doubted()) {
+            Outcome::Unknown
         } else {
             Outcome::Done(vec![reply])
         }
@@ -155,7 +158,7 @@ async fn submit(router: &Router, units: Vec<(Target, Work)>, recall: &Recall) ->
 /// Whether the client will not send it again.
 fn is_final(outcome: &Outcome) -> bool {
     let Outcome::Done(replies) = outcome else { return false };
-    !matches!(replies.first(), Some(Reply::Error(error)) if error.code == "TRYAGAIN")
+    !matches!(replies.first(), Some(Reply::Error(error)) if error.code == "TRYAGAIN" || error.is_doubted())
 }
 
 /// Takes out what a script has published. Clients of all releases take an error for the group's
@@ -203,6 +206,16 @@ mod tests {
         let mut outcomes = [half.clone(), half.clone(), Outcome::Done(vec![Reply::Ok])];
         fit(&mut outcomes);
         assert!(outcomes == [half, Outcome::Unknown, Outcome::Done(vec![Reply::Ok])]);
+    }
+
+    #[test]
+    fn a_write_that_was_refused_while_a_copy_was_on_its_way_is_asked_for_again() {
+        let answered = |error: ReplyError| Outcome::Done(vec![error.into()]);
+        let doubted = answered(ReplyError::not_done("too many client sessions").doubted());
+        assert!(!is_final(&doubted));
+        assert_eq!(apart(doubted, 1), [Outcome::Unknown]);
+        let forgotten = answered(ReplyError::outcome_unknown("the request is too old"));
+        assert_eq!(apart(forgotten.clone(), 1), [forgotten]);
     }
 
     #[test]

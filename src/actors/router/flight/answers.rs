@@ -143,11 +143,7 @@ fn is_crowded_out(replies: &[Reply]) -> bool {
 /// Replies to a unit of which a copy is still on its way: what this one did not do, that one may.
 fn doubted(replies: Vec<Reply>) -> Vec<Reply> {
     let doubt = |reply| match reply {
-        Reply::Error(error) if error.code == "TRYAGAIN" => {
-            let why = error.text.trim_end_matches(" (not done)");
-            let why = format!("{why}; an earlier copy of the request is still on its way");
-            Reply::Error(ReplyError::outcome_unknown(why))
-        }
+        Reply::Error(error) if error.code == "TRYAGAIN" => error.doubted().into(),
         reply => reply,
     };
     replies.into_iter().map(doubt).collect()
