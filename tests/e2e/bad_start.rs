@@ -91,6 +91,14 @@ fn an_unknown_flag_or_subcommand() {
 }
 
 #[test]
+fn a_pause_beyond_the_limit_of_thrift() {
+    let cluster = Cluster::start();
+    let mut command = Started::read(cluster.process(1)).command();
+    let output = outside::run(command.args(["--thrift", "101"]), LIMIT);
+    failed_saying(&output, &["0 to 100 milliseconds"]);
+}
+
+#[test]
 fn a_file_where_the_folder_should_be() {
     let _permit = gate::half();
     let folder = tempfile::tempdir().expect("a temporary folder");

@@ -1,7 +1,7 @@
 //! The leader's machine is gone: how soon can one write again, and what does a dead follower cost? And what do clients notice of a
 //! lead that is handed over?
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -113,15 +113,12 @@ fn write_until_ok(nodes: &Nodes, node: u16, key: &str, done: &AtomicBool) {
 
 #[test]
 #[ignore = "long, and alone on the machine: run with --ignored"]
-fn a_dead_follower_costs_little() {
+fn without_a_follower_the_others_rest_and_take_every_write() {
     let cluster = Cluster::start_alone();
     let status = cluster.wait_until_whole(Duration::from_secs(30));
     let victim = (1..=NODES).min_by_key(|&node| status.leads(node)).expect("there are nodes");
     let survivors: Vec<u16> = (1..=NODES).filter(|&node| node != victim).collect();
-    let seconds = scale::pick(8, 4);
-
-    throughput(&cluster, &survivors, 2);
-    let whole = throughput(&cluster, &survivors, seconds);
+    write_through(&cluster, &survivors);
     cluster.kill(victim);
     thread::sleep(Duration::from_secs(3));
 
@@ -134,38 +131,22 @@ fn a_dead_follower_costs_little() {
         assert!(share < 0.1, "a survivor uses {:.0} % of a core while idle", share * 100.0);
     }
 
-    let without = throughput(&cluster, &survivors, seconds);
-    let ratio = without / whole;
-    // The original fell to a third. What else runs on the machine changes within seconds, so the promise
-    // itself is asked for only where the measurement is long.
-    assert!(
-        ratio >= scale::pick(0.8, 0.5),
-        "{without:.0} writes/s with a dead follower, {whole:.0} with all: {ratio:.2}"
-    );
+    // At what rate, `eraft-bench follower-down` tells.
+    write_through(&cluster, &survivors);
 }
 
-/// Writes per second through `through`, with 32 connections.
-fn throughput(cluster: &Nodes, through: &[u16], seconds: u64) -> f64 {
-    let done = AtomicU64::new(0);
-    let end = Instant::now() + Duration::from_secs(seconds);
+/// 32 connections write; every write succeeds.
+fn write_through(cluster: &Nodes, through: &[u16]) {
     thread::scope(|scope| {
         for connection in 0..32 {
-            let done = &done;
             scope.spawn(move || {
                 let mut client = cluster.client(through[connection % through.len()]);
-                let mut n = 0u32;
-                while Instant::now() < end {
-                    n += 1;
-                    let reply = client.command(&[
-                        "SET",
-                        &format!("t:{connection}:{}", n % 1000),
-                        &"v".repeat(128),
-                    ]);
+                for n in 0..1_000 {
+                    let key = format!("t:{connection}:{n}");
+                    let reply = client.command(&["SET", &key, &"v".repeat(128)]);
                     assert!(reply.is_ok(), "{reply}");
-                    done.fetch_add(1, Ordering::Relaxed);
                 }
             });
         }
     });
-    done.load(Ordering::Relaxed) as f64 / seconds as f64
 }

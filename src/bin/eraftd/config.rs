@@ -151,9 +151,9 @@ pub(crate) struct Config {
           require_equals = true, action = ArgAction::Set, value_name = "BOOL")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lease_reads: Option<bool>,
-    /// A busy leader serves the replicas that its majority does without only once in so many milliseconds. That
-    /// saves messages and syncs, but clients wait so long when a quicker replica stalls; 0 serves all at once
-    /// [default: 10].
+    /// A busy leader with few clients serves the replicas that its majority does without only once in so many
+    /// milliseconds, 100 at most. That saves messages and syncs, but clients wait so long when a quicker replica
+    /// stalls; 0 serves all at once [default: 10].
     #[arg(long, env = "ERAFT_THRIFT", value_name = "MS")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) thrift: Option<u64>,
