@@ -153,9 +153,16 @@ impl Shared {
 
     /// This machine's wall clock.
     pub fn wall(&self) -> UnixMillis {
+        UnixMillis(self.wall_micros() / 1_000)
+    }
+
+    /// The same in Unix microseconds.
+    pub fn wall_micros(&self) -> u64 {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let millis = u64::try_from(since.as_millis()).unwrap_or(u64::MAX);
-        UnixMillis(millis.saturating_add_signed(self.life.shift.load(Ordering::Relaxed) * 1_000))
+        let micros = u64::try_from(since.as_micros()).unwrap_or(u64::MAX);
+        micros.saturating_add_signed(
+            self.life.shift.load(Ordering::Relaxed).saturating_mul(1_000_000),
+        )
     }
 
     /// The newest table, expanded.

@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 
 /// The version of the entries of a feature level, and of later ones up to the next line. All replicas know that level,
 /// and carry commands out as it says.
-const VERSIONS: [(u8, u32); 18] = [
+const VERSIONS: [(u8, u32); 19] = [
     (2, 1),
     (3, 4),
     (4, 5),
@@ -40,6 +40,7 @@ const VERSIONS: [(u8, u32); 18] = [
     (17, 20),
     (18, 21),
     (19, 22),
+    (20, 23),
 ];
 const NEWEST: u8 = VERSIONS[VERSIONS.len() - 1].0;
 const COMMAND: u8 = 0;

@@ -4,6 +4,7 @@
 //! digits.
 
 use super::reply::ReplyError;
+use crate::shard::LEVEL_NEWEST;
 
 /// Fractional digits of a decimal; Redis prints as many.
 const SCALE_DIGITS: u32 = 17;
@@ -45,16 +46,23 @@ pub fn float(text: &[u8]) -> Option<f64> {
 /// as few digits as tell them apart, very large and small ones with an exponent.
 #[must_use]
 pub fn score(value: f64) -> String {
-    /// Up to here whole numbers are all told apart.
-    const WHOLE_MAX: f64 = 9_007_199_254_740_992.0;
+    score_at(LEVEL_NEWEST, value)
+}
+
+/// The same as all replicas write it at this feature level.
+pub(super) fn score_at(level: u32, value: f64) -> String {
+    /// From this level on whole ones have all their digits up to 2^62, as by `double2ll` of Redis 7.2: programs read
+    /// nanoseconds and ids as integers. Before, as far as all are told apart.
+    const DIGITS_LEVEL: u32 = 23;
+    let whole_max: i64 = if level >= DIGITS_LEVEL { 1 << 62 } else { (1 << 53) - 1 };
     if value.is_nan() {
         return "nan".to_owned();
     }
     if value.is_infinite() {
         return if value > 0.0 { "inf" } else { "-inf" }.to_owned();
     }
-    if value.fract() == 0.0 && value.abs() < WHOLE_MAX {
-        return if value == 0.0 { "0".to_owned() } else { format!("{value}") };
+    if value.fract() == 0.0 && value.abs() <= whole_max as f64 {
+        return (value as i64).to_string();
     }
     // Digits, and the power of ten of the first one.
     let text = format!("{value:e}");
@@ -180,9 +188,10 @@ mod tests {
         #[rustfmt::skip]
         let cases = [
             (3.0, "3"), (-2.5, "-2.5"), (0.1, "0.1"), (3.3, "3.3"), (1e15, "1000000000000000"), (-0.0, "0"),
-            (1e17, "1e+17"), (1.5e300, "1.5e+300"), (1e-7, "1e-7"), (0.000_012_5, "1.25e-5"), (0.000_125, "0.000125"),
+            (1e19, "1e+19"), (1.5e300, "1.5e+300"), (1e-7, "1e-7"), (0.000_012_5, "1.25e-5"), (0.000_125, "0.000125"),
             (1.797_693_134_862_315_7e308, "1.7976931348623157e+308"), (f64::NEG_INFINITY, "-inf"),
             (12_345_678_901_234_567_890.0, "12345678901234567000"), (5e-324, "5e-324"),
+            (1.7e18, "1700000000000000000"), (-1_700_000_000_123_456_789.0, "-1700000000123456768"),
         ];
         for (value, text) in cases {
             assert_eq!(score(value), text);

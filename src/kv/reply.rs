@@ -111,6 +111,17 @@ impl Redirect {
 
 const REPLY_TOO_LARGE: &str = "reply too large, ask for less at a time";
 const VALUE_TOO_LARGE: &str = "value is larger than ";
+/// How the errors begin that come of limits which Redis does not have. Part of the replicated state machine.
+const OF_LIMITS: [&str; 8] = [
+    REPLY_TOO_LARGE,
+    VALUE_TOO_LARGE,
+    "collections of more than ",
+    "the value is too large to be restored",
+    "the command takes too long",
+    "the script was ended",
+    "the script publishes too much",
+    "the script and the commands sent with it write too much",
+];
 
 /// An error, by its first word and the rest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -354,6 +365,17 @@ impl Reply {
     #[must_use]
     pub fn is_too_large(&self) -> bool {
         matches!(self, Self::Error(error) if error.code == "ERR" && error.text == REPLY_TOO_LARGE)
+    }
+
+    /// Whether it is an error that Redis would not have given: a command, or one of a script, has met a limit.
+    pub(super) fn is_of_limit(&self) -> bool {
+        match self {
+            Self::Published(_, reply) => reply.is_of_limit(),
+            Self::Error(ReplyError { code, text }) => {
+                code == "TRYAGAIN" || OF_LIMITS.iter().any(|start| text.starts_with(start))
+            }
+            _ => false,
+        }
     }
 
     /// For how many of the [elements](Head::elements) of such a shape it stands.

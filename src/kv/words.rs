@@ -36,9 +36,9 @@ impl Words {
     ///
     /// # Errors
     /// What the client did wrong.
-    pub(in crate::kv) fn check(&self) -> Result<(), ReplyError> {
+    pub(in crate::kv) fn check(&self, level: u32) -> Result<(), ReplyError> {
         let run = self.spec.run.expect("it has been looked up for that");
-        match run(&mut NoKeys, &self.words) {
+        match run(&mut NoKeys { level }, &self.words) {
             Err(Fault::Refused(error)) => Err(error),
             _ => Ok(()),
         }

@@ -69,12 +69,9 @@ pub(super) async fn run(caller: &Caller, command: ServerCommand) -> Reply {
         ServerCommand::Role => info::replication::role(caller),
         ServerCommand::LastSave => Reply::Integer((shared.wall().0 / 1_000).cast_signed()),
         ServerCommand::Time => {
-            let now = shared.wall().0;
-            let micros = (now % 1_000) * 1_000;
-            Reply::Array(vec![
-                Reply::text((now / 1_000).to_string()),
-                Reply::text(micros.to_string()),
-            ])
+            let now = shared.wall_micros();
+            let parts = [now / 1_000_000, now % 1_000_000];
+            Reply::Array(parts.map(|part| Reply::text(part.to_string())).to_vec())
         }
         ServerCommand::PubSub(question) => {
             let tallies = Round::begin(&shared, question.clone()).finish().await;

@@ -89,7 +89,10 @@ impl Command {
     #[must_use]
     pub fn briefly(self, level: u32) -> Self {
         match self {
-            Self::Words(words) if words.spec().brief_level.is_some_and(|first| level >= first) => {
+            Self::Words(words)
+                if words.spec().brief_level.is_some_and(|first| level >= first)
+                    && words.patience().is_none() =>
+            {
                 Self::Within { words, bytes: BRIEF_BYTES_MAX }
             }
             command => command,

@@ -10,7 +10,7 @@
 //! | list | → element |
 //! | stream | id, 16 bytes BE → fields and values; the second tree has its consumer groups |
 //! | text | → part; for strings that are long |
-//! | sorted set | score, as 8 bytes in its order, member → nothing; unless that tree has one node, a second one: hash 48 bit BE, member → score |
+//! | sorted set | score, as 8 bytes in its order, member → nothing; unless that tree has one leaf, a second one: hash 48 bit BE, member → score |
 //!
 //! Between the bytes and the first tree of a stream or a text stands its [`History`].
 //! A hash with [fields that expire](super::Fields) has a kind of its own, and there the first deadline.
@@ -99,7 +99,7 @@ pub(in crate::kv) struct Collection {
     kind: Kind,
     trunk: Trunk,
     main: Tree,
-    /// Of a sorted set, the scores by member, unless the main tree has one node; of a stream its groups;
+    /// Of a sorted set, the scores by member, unless the main tree has one leaf; of a stream its groups;
     /// of a hash the deadlines of fields.
     index: Option<Tree>,
     /// Of a hash that has always been small. It changes only together with the main tree.

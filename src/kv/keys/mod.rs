@@ -32,6 +32,9 @@ pub(in crate::kv) trait Keys {
 
     /// A number that nobody can tell beforehand, and that is the same on all replicas.
     fn random(&mut self) -> u64;
+
+    /// The feature level by which words are read.
+    fn level(&self) -> u32;
 }
 
 /// A key in the hand.
@@ -229,7 +232,9 @@ pub(in crate::kv) fn fields_of<'a>(held: &'a mut Collection, ground: &'a dyn Gro
 }
 
 /// No keys: whoever looks at one is told so. For the words of a command alone.
-pub(in crate::kv) struct NoKeys;
+pub(in crate::kv) struct NoKeys {
+    pub(in crate::kv) level: u32,
+}
 
 impl Keys for NoKeys {
     fn open(&mut self, _: &Bytes) -> Result<(&mut Entry, &dyn Ground), Fault> {
@@ -238,5 +243,9 @@ impl Keys for NoKeys {
 
     fn random(&mut self) -> u64 {
         0
+    }
+
+    fn level(&self) -> u32 {
+        self.level
     }
 }

@@ -21,10 +21,13 @@ pub(super) const REPLY_BYTES_MAX: usize = 65 * 1024 * 1024;
 const READ_LEVEL_MIN: u32 = 7;
 /// From this one on a script that has begun is not answered as if it had not.
 const BEGUN_LEVEL: u32 = 12;
-/// From this one on no write is begun behind so many bytes of replies. A single pop does not ask for room, so that
-/// clients who share an entry rarely fail for each other.
+/// From this one on no write is begun behind so many bytes of replies.
 const ANSWERED_LEVEL: u32 = 13;
 const ANSWERED_BYTES_MAX: usize = 4 * REPLY_BYTES_MAX;
+/// From this one on no script that may write is begun with less room for its reply: it would take jobs, and could not
+/// tell them.
+const SCRIPT_ROOM_LEVEL: u32 = 23;
+const SCRIPT_ROOM_MIN: usize = 16 * 1024 * 1024;
 
 const _: () = {
     assert!(limits::VALUE_BYTES_MAX < REPLY_BYTES_MAX);
@@ -113,8 +116,10 @@ impl Budget {
                 "the commands sent together write too much, send fewer at a time",
             ));
         }
-        if self.replies >= ANSWERED_BYTES_MAX && self.level >= ANSWERED_LEVEL && command.is_write()
-        {
+        let is_tight = self.full || self.room() < SCRIPT_ROOM_MIN;
+        let answers_too_much = self.replies >= ANSWERED_BYTES_MAX && self.level >= ANSWERED_LEVEL
+            || is_tight && self.level >= SCRIPT_ROOM_LEVEL && command.has_script();
+        if answers_too_much && command.is_write() {
             return Err(ReplyError::not_done(
                 "the commands sent together answer too much, send fewer at a time",
             ));

@@ -21,6 +21,9 @@ const FLUSHED_LEVEL: u32 = 14;
 const FORGOTTEN_MAX: usize = 10_000;
 /// From this feature level on a transaction that needs all keys and cannot have them does nothing.
 const WHOLE_LEVEL: u32 = 12;
+/// From this one on a transaction writes nothing behind a command that has met a limit: clients remove what they have
+/// read or copied (LRANGE and LTRIM), and in Redis that cannot have failed.
+const STOPPING_LEVEL: u32 = 23;
 
 impl Machine {
     /// Carries out a command of an entry, or of a transaction, if there is room and time for it.
@@ -180,11 +183,18 @@ impl Machine {
         let left_out = usize::from(active(Control::HalfTransaction) && commands.len() > 1);
         let commands = &commands[..commands.len() - left_out];
         let mut replies = Vec::with_capacity(commands.len());
+        let mut is_stopped = false;
         for command in commands {
+            if is_stopped && command.is_write() {
+                let text = "not done, since a command before it in the transaction has met a limit";
+                replies.push(ReplyError::err(text).into());
+                continue;
+            }
             let reply = match self.run_admitted(rows, command) {
                 Err(Fault::Refused(error)) => error.into(),
                 answer => answer?,
             };
+            is_stopped |= reply.is_of_limit() && self.budget.level() >= STOPPING_LEVEL;
             if command.is_write() {
                 self.budget.replied(&reply);
             }

@@ -163,6 +163,10 @@ impl<R: Rows> Keys for Draft<'_, R> {
     fn random(&mut self) -> u64 {
         self.random
     }
+
+    fn level(&self) -> u32 {
+        self.ground.level
+    }
 }
 
 fn entry_of(held: Held, ground: &dyn Ground) -> Result<Entry, Fault> {

@@ -1,7 +1,7 @@
 //! Scripts at work: what they ask for is carried out by the machine that runs them.
 
 use super::budget::Budget;
-use super::fault::{Answer, Fault};
+use super::fault::{Answer, DamagedRow, Fault};
 use super::state::Machine;
 use crate::controls::{Control, active, wall};
 use crate::effort::Cost;
@@ -16,6 +16,13 @@ use crate::kv::trace::Trace;
 use crate::rows::Rows;
 use crate::shard::bucket_of;
 use crate::time::UnixMillis;
+use bytes::Bytes;
+
+/// From this feature level on no two scripts that may write are told the same time: rate limiters make members of
+/// it, and count them. A whole entry has one stamp, of milliseconds.
+const OWN_TIME_LEVEL: u32 = 23;
+/// The row of the time that was told last.
+const TOLD: &[u8] = b"told";
 
 /// A script that writes, as part of an entry.
 struct Writing<'a, R> {
@@ -56,8 +63,13 @@ impl<R: Rows> Keeper for Writing<'_, R> {
         self.machine.buckets.keys()
     }
 
-    fn time(&self) -> UnixMillis {
-        self.machine.meta.time
+    fn micros(&mut self) -> Result<u64, DamagedRow> {
+        let now = self.machine.micros(self.rows, self.machine.meta.time)?;
+        if self.level() >= OWN_TIME_LEVEL {
+            let row = self.machine.layout.meta(TOLD, &[]);
+            self.rows.put(row, Bytes::copy_from_slice(&now.to_le_bytes()));
+        }
+        Ok(now)
     }
 
     fn room(&self) -> usize {
@@ -105,8 +117,8 @@ impl<R: Rows> Keeper for Reading<'_, R> {
         self.machine.buckets.keys()
     }
 
-    fn time(&self) -> UnixMillis {
-        self.now
+    fn micros(&mut self) -> Result<u64, DamagedRow> {
+        self.machine.micros(self.rows, self.now)
     }
 
     fn room(&self) -> usize {
@@ -128,6 +140,14 @@ impl Machine {
         if let Some(trace) = &mut *self.trace.borrow_mut() {
             trace.note(call);
         }
+    }
+
+    /// This time in microseconds, or the first that no script has been told.
+    fn micros(&self, rows: &impl Rows, now: UnixMillis) -> Result<u64, DamagedRow> {
+        let now = now.0.saturating_mul(1_000);
+        let Some(told) = rows.get(&self.layout.meta(TOLD, &[])) else { return Ok(now) };
+        let told = told[..].try_into().map_err(|_| DamagedRow("the time"))?;
+        Ok(now.max(u64::from_le_bytes(told).saturating_add(1)))
     }
 
     fn script_ended(&self, effort: Cost, ran_away: bool) {

@@ -11,6 +11,7 @@
 //!        "moves"                                            →  what is remembered of moves
 //!        "watch" │ data row, as in generation 1             →  since when it is watched, and changed last
 //!        "trees"                                            →  the last tree; buckets with some to be removed
+//!        "told"                                             →  u64 LE: what TIME told a script last
 //!        "functions"                                        →  all libraries of functions
 //! marks  see `marks`
 //! ```

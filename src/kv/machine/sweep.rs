@@ -7,6 +7,7 @@ use super::buckets::Ownership;
 use super::fault::DamagedRow;
 use super::layout::{Held, due_deadline, due_place};
 use super::state::Machine;
+use super::trees::WEIGHING_LEVEL;
 use crate::ids::Bucket;
 use crate::kv::keys::{Entry, Fields, Value};
 use crate::rows::Rows;
@@ -20,6 +21,8 @@ pub(super) const DUE_PER_TICK: usize = 256;
 const KEEPING_UP_LEVEL: u32 = 16;
 /// Fields of hashes that may go with them, each time.
 const FIELDS_PER_SWEEP: u64 = 4_096;
+/// Fewer of a hash whose fields have more than so many bytes on average: each is read to be removed.
+const FIELD_BYTES: u64 = 8 * 1024;
 
 /// How long a collection that is still being copied outlives its deadline at least, milliseconds.
 const POSTPONED_MILLIS: u64 = 1_000;
@@ -92,6 +95,11 @@ impl Machine {
         let mut slot = self.load(rows, bucket, data_row.to_vec(), key.len())?;
         let held = slot.live.take().ok_or(DAMAGED)?;
         let mut hash = held.collection()?.ok_or(DAMAGED)?;
+        let weight = hash.bytes() / hash.len().max(1) / FIELD_BYTES;
+        let most = match self.budget.level() {
+            WEIGHING_LEVEL.. => most.div_ceil(1 + weight),
+            _ => most,
+        };
         let (nodes, time) = (&self.parts(&*rows, bucket), self.meta.time);
         let count = Fields { held: &mut hash, nodes, time }.purge(most).map_err(|_| DAMAGED)?;
         self.notes.fields_expired(key, count, hash.is_there());

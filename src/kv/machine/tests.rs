@@ -1,6 +1,7 @@
 //! Tests of the whole machine, over rows in memory.
 
 mod alike;
+mod apart;
 mod budget;
 mod closed;
 mod combined;

@@ -25,6 +25,10 @@ pub(super) const PER_ENTRY: usize = 64;
 pub(super) const PER_TICK: usize = 1_024;
 /// From this feature level on an entry also removes as many as it adds.
 const KEEPING_UP_LEVEL: u32 = 13;
+/// From this one on a node counts once more for each so many bytes: it may be a large element, and is read to be
+/// removed.
+pub(super) const WEIGHING_LEVEL: u32 = 23;
+const WEIGHED_BYTES: usize = 32 * 1024;
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
@@ -53,6 +57,11 @@ struct Passed {
 /// The later beginning of a range, if that is in the range.
 fn later(from: Vec<u8>, to: &[u8], passed: &[u8]) -> Vec<u8> {
     if from.as_slice() < passed && passed < to { passed.to_vec() } else { from }
+}
+
+/// For how many more than one a node counts.
+fn overweight(level: u32, node: &[u8]) -> usize {
+    if level >= WEIGHING_LEVEL { node.len() / WEIGHED_BYTES } else { 0 }
 }
 
 impl Trees {
@@ -135,6 +144,7 @@ impl Machine {
                 if tree == LIST && row < *passed && *passed < end() {
                     passed.clone_from(&row);
                 }
+                self.trees.added += overweight(self.budget.level(), &value);
                 self.wrote(&row, value.len());
                 rows.put(row, value);
             }
@@ -202,14 +212,15 @@ impl Machine {
             rows.range(&from, &to, &mut |row, value| {
                 self.trees.removed += value.len() as u64;
                 nodes.push(row.to_vec());
-                nodes.len() < left
+                left = left.saturating_sub(1 + overweight(self.budget.level(), value));
+                left > 0
             });
-            if nodes.len() < left {
+            if left > 0 {
                 rows.delete(part(LIST, tree));
                 // Only now can its space be given back.
                 self.buckets.forgotten += std::mem::take(&mut self.trees.removed);
             }
-            left -= nodes.len().max(1);
+            left -= usize::from(nodes.is_empty());
             if let Some(last) = nodes.last() {
                 self.trees.passed.nodes.clone_from(last);
             }

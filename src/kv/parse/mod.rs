@@ -31,7 +31,7 @@ pub use parsed::{
     SlowLogCommand, TrackingOptions,
 };
 pub use parts::COMMAND_BYTES_MAX;
-pub(super) use resolve::unknown_subcommand;
 pub use resolve::{parse, resolve};
+pub(super) use resolve::{parse_at, unknown_subcommand};
 pub use spelling::parse_at_port;
 pub use split::{Join, Part, Split};

@@ -6,6 +6,7 @@ use super::parts::fitting;
 use super::{connection, introspection, keyspace, operating, pubsub, scripts, server, strings};
 use crate::kv::spec::{Found, Name, Spec, help, lookup, lookup_subcommand};
 use crate::kv::{Command, ReplyError, Words};
+use crate::shard::LEVEL_NEWEST;
 use bytes::Bytes;
 
 /// How much of an unknown command is shown to its sender, bytes.
@@ -47,13 +48,18 @@ pub(in crate::kv) fn unknown_subcommand(command: &Spec, word: &[u8]) -> ReplyErr
 /// # Errors
 /// What the client did wrong.
 pub fn parse(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
+    parse_at(LEVEL_NEWEST, found, arguments)
+}
+
+/// The same as all replicas do it at this feature level.
+pub(in crate::kv) fn parse_at(level: u32, found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
     use Name as N;
     let id = found.command.id;
     match id {
         N::Typed if found.subcommand.is_some_and(|it| it.name == "help") => {
             Ok(Parsed::Answer(help(found.command)))
         }
-        N::Typed => typed(arguments),
+        N::Typed => typed(level, arguments),
         N::Append
         | N::Decr
         | N::DecrBy
@@ -159,9 +165,9 @@ pub fn parse(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
 }
 
 /// A command on collections: its words go on as they are, if they make sense.
-fn typed(arguments: &[Bytes]) -> Answer<Parsed> {
+fn typed(level: u32, arguments: &[Bytes]) -> Answer<Parsed> {
     let words = Words::new(arguments.to_vec()).ok_or_else(ReplyError::syntax)?;
-    words.check()?;
+    words.check(level)?;
     words.keys().try_for_each(|name| key(name).map(drop))?;
     fitting(Command::Words(words)).map(Parsed::Data)
 }

@@ -38,6 +38,8 @@ const QUIET_LEVEL: u32 = 14;
 const CLEARING_LEVEL: u32 = 17;
 const CLEARED_KEYS: u64 = 10_000;
 const TIMES_MAX: u64 = 10;
+/// From this one on `redis.call` raises the error of a command on keys of several slots, as that of any other.
+const RAISING_LEVEL: u32 = 23;
 
 /// See the module's first lines.
 pub(super) struct Redis<'a> {
@@ -54,6 +56,8 @@ pub(super) struct Redis<'a> {
     /// SELECT changes it until the script is over.
     database: u8,
     chance: Chance,
+    /// Its time, which stands still as in Redis, once it has asked.
+    micros: Option<u64>,
     /// Of the group, when it began.
     keys: u64,
     pub(super) speaks_resp3: Rc<Cell<bool>>,
@@ -86,6 +90,7 @@ impl<'a> Redis<'a> {
             registry: prepared.function.as_ref().map(|_| Registry::default()),
             database,
             chance,
+            micros: None,
             speaks_resp3,
             news: Vec::new(),
             published: 0,
@@ -162,7 +167,7 @@ impl<'a> Redis<'a> {
         if found.command.id == Name::Command {
             return parse::introspect(found, words, self.level_known());
         }
-        match parse::parse(found, words)? {
+        match parse::parse_at(self.keeper.level(), found, words)? {
             Parsed::Data(Command::Words(words))
                 if words.spec().group == "stream" && words.patience().is_some() =>
             {
@@ -180,7 +185,10 @@ impl<'a> Redis<'a> {
                 for part in &split.parts {
                     let mut command = part.command.clone();
                     command.place_in(self.database);
-                    let reply = self.one(command).unwrap_or_else(Reply::from);
+                    let reply = match self.one(command) {
+                        Err(error) if self.keeper.level() >= RAISING_LEVEL => return Err(error),
+                        reply => reply.unwrap_or_else(Reply::from),
+                    };
                     bytes += reply.bytes();
                     if bytes > self.room() && !split.writes {
                         return Err(ReplyError::reply_too_large());
@@ -204,8 +212,10 @@ impl<'a> Redis<'a> {
                 self.one(Command::Whole { what, database: self.database, random: 0 })
             }
             Parsed::Server(ServerCommand::Time) => {
-                let millis = self.keeper.time().0;
-                let parts = [millis / 1_000, millis % 1_000 * 1_000];
+                let micros = self.micros.map_or_else(|| self.keeper.micros(), Ok);
+                let micros = micros.map_err(|row| self.damaged(row))?;
+                self.micros = Some(micros);
+                let parts = [micros / 1_000_000, micros % 1_000_000];
                 Ok(Reply::Array(parts.map(|part| Reply::text(part.to_string())).to_vec()))
             }
             // Nothing is waited for: whoever asks gets the answer when all of it is on a majority.
@@ -242,11 +252,13 @@ impl<'a> Redis<'a> {
             Ok(Reply::Error(error)) | Err(Fault::Refused(error)) => Err(error),
             Ok(reply) => Ok(reply),
             Err(Fault::Elsewhere(_)) => Err(ReplyError::torn()),
-            Err(Fault::Damaged(row)) => {
-                self.damage = Some(row);
-                Err(ReplyError::not_done(row))
-            }
+            Err(Fault::Damaged(row)) => Err(self.damaged(row)),
         }
+    }
+
+    fn damaged(&mut self, row: DamagedRow) -> ReplyError {
+        self.damage = Some(row);
+        ReplyError::not_done(row)
     }
 
     fn call(
@@ -361,7 +373,7 @@ impl Host for Redis<'_> {
         if let Some(registry) = &mut self.registry {
             return registry.answer(meter, name, &arguments);
         }
-        let maker = Maker { meter, is_resp3: self.speaks_resp3.get() };
+        let maker = Maker { meter, is_resp3: self.speaks_resp3.get(), level: self.keeper.level() };
         let refuse = |text| Err(Trouble::Error(maker.error(&ReplyError::err(text))?, None));
         let result = match (name, arguments.as_slice()) {
             ("call", words) => match Self::call(self, &maker, words, false)? {

@@ -15,7 +15,6 @@ use super::reply::{Reply, ReplyError};
 use crate::database;
 use crate::effort::Cost;
 use crate::lua::{Limits, Run, Trouble, Value};
-use crate::time::UnixMillis;
 use host::Redis;
 use values::Shown;
 
@@ -61,8 +60,8 @@ pub(in crate::kv) trait Keeper {
     fn ended(&self, effort: Cost, ran_away: bool);
     /// How many keys the group has.
     fn keys(&self) -> u64;
-    /// The time, which stands still meanwhile.
-    fn time(&self) -> UnixMillis;
+    /// The time for this script, in Unix microseconds. It is asked for once.
+    fn micros(&mut self) -> Result<u64, DamagedRow>;
     /// Bytes that the script's reply may have.
     fn room(&self) -> usize;
 

@@ -5,6 +5,7 @@ use crate::kv::eval::FLAGS;
 use crate::kv::functions::Function;
 use crate::kv::reply::ReplyError;
 use crate::lua::{Meter, Table, Trouble, Value};
+use crate::shard::LEVEL_NEWEST;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -42,7 +43,8 @@ impl Registry {
             return Ok(Vec::new());
         };
         Err(Trouble::Error(
-            Maker { meter, is_resp3: false }.error(&ReplyError::err(refusal))?,
+            Maker { meter, is_resp3: false, level: LEVEL_NEWEST }
+                .error(&ReplyError::err(refusal))?,
             None,
         ))
     }

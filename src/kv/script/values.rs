@@ -17,6 +17,8 @@ pub(super) struct Maker<'a> {
     pub(super) meter: &'a Rc<Meter>,
     /// The script asked for the types of RESP3.
     pub(super) is_resp3: bool,
+    /// The feature level by which scores are written.
+    pub(super) level: u32,
 }
 
 impl Maker<'_> {
@@ -85,7 +87,7 @@ impl Maker<'_> {
             }
             Reply::Set(items) => self.list(items),
             Reply::Double(number) if self.is_resp3 => self.field("double", Value::Number(*number)),
-            Reply::Double(number) => self.text(number::score(*number)),
+            Reply::Double(number) => self.text(number::score_at(self.level, *number)),
             Reply::Bool(yes) if self.is_resp3 => Ok(Value::Bool(*yes)),
             Reply::Bool(yes) => Ok(Value::Number(f64::from(u8::from(*yes)))),
             Reply::Verbatim(text) | Reply::BigNumber(text) => self.text(text.clone()),

@@ -14,6 +14,9 @@ use bytes::Bytes;
 /// From this feature level on the halves of an inner node have two children at least. With long keys they
 /// had one, and a tree grew by a level with every leaf.
 const PAIRS_LEVEL: u32 = 13;
+/// From this one on a large element is never in its key's row, which EXPIRE and RENAME write again.
+const APART_LEVEL: u32 = 23;
+const APART_BYTES: usize = 64 * 1024;
 
 /// What is done at a place.
 enum Change<'a> {
@@ -307,6 +310,12 @@ impl Work<'_, '_> {
         Ok(true)
     }
 
+    /// Whether it is a leaf that cannot be cut, and is too large for a root.
+    fn stays_apart(&self, page: &[u8]) -> bool {
+        let is_large = page.len() > APART_BYTES && self.nodes.level() >= APART_LEVEL;
+        is_large && page.first() == Some(&LEAF) && !has_several(page)
+    }
+
     /// Makes nodes below a root that is too large, and takes its only child into a root that has one.
     fn plant(&mut self, root: &mut Page) -> Result<(), Fault> {
         let mut is_stuck = false;
@@ -316,6 +325,10 @@ impl Work<'_, '_> {
                 match cell(root, BEGIN).map(|only| only.number) {
                     Some(only) => {
                         let page = self.trunk.take(self.nodes, only)?;
+                        if self.stays_apart(&page) {
+                            self.trunk.put(only, page);
+                            return Ok(());
+                        }
                         self.trunk.drop(only);
                         *root = page;
                         continue;
@@ -328,7 +341,7 @@ impl Work<'_, '_> {
                 return Ok(());
             }
             let least = if is_stuck { 2 } else { self.least(root) };
-            if !has_halves(root, least) {
+            if !has_halves(root, least) && !self.stays_apart(root) {
                 return Ok(());
             }
             let parts = pieces(root, self.cut, NODE_BYTES_MAX, least);

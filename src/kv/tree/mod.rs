@@ -9,8 +9,9 @@
 //! ```
 //! A B+ tree with counts: elements are found by key or by place. A full node is halved; at either edge
 //! only the newest element goes over, so queues have full nodes. A small node joins a neighbour if both
-//! fit one; a root's only child takes its place. An element that is larger than a node stands alone;
-//! an inner node with long keys has up to three children, whatever their size.
+//! fit one; a root's only child takes its place. An element that is larger than a node stands alone,
+//! one of over 64 KiB never in the root; an inner node with long keys has up to three children, whatever
+//! their size.
 
 mod change;
 mod cursor;

@@ -9,6 +9,7 @@ use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::scan::Form;
 use crate::kv::tree::{Element, Reader};
 use crate::kv::{glob, number};
+use crate::limits::VALUE_BYTES_MAX;
 use bytes::Bytes;
 
 /// Bytes of the hash in front of an element.
@@ -64,6 +65,13 @@ pub(super) fn count(number: u64) -> Reply {
     Reply::Integer(i64::try_from(number).unwrap_or(i64::MAX))
 }
 
+/// Whether so many elements are weighed before they are taken.
+pub(super) fn are_weighed(ground: &dyn Ground, wanted: u64) -> bool {
+    /// From this feature level on a single one is, unless any would fit.
+    const SINGLE_LEVEL: u32 = 23;
+    wanted > 1 || wanted == 1 && ground.room() < VALUE_BYTES_MAX && ground.level() >= SINGLE_LEVEL
+}
+
 /// Refuses to take elements whose reply would be too large.
 pub(super) fn check_taken(
     held: &Collection,
@@ -72,7 +80,9 @@ pub(super) fn check_taken(
     wanted: u64,
 ) -> Result<(), Fault> {
     let (room, each) = (ground.room(), element_bytes(ground));
-    if wanted < 2 || held.bytes() + wanted.min(held.len()) * each as u64 <= room as u64 {
+    if !are_weighed(ground, wanted)
+        || held.bytes() + wanted.min(held.len()) * each as u64 <= room as u64
+    {
         return Ok(());
     }
     let (mut left, mut bytes) = (wanted, 0);
@@ -147,6 +157,17 @@ pub(super) struct Scan {
 }
 
 impl Scan {
+    /// Redis' own `set-max-listpack-entries` and `zset-max-listpack-entries`.
+    pub(super) const SMALL_MAX: u64 = 128;
+
+    /// Whether a set or a sorted set comes in one step: so few members, of about 64 bytes at most
+    /// (`set-max-listpack-value`).
+    pub(super) fn is_one_step(set: &Collection) -> bool {
+        // The second tree of a sorted set counts, too.
+        let trees = if set.kind() == Kind::SortedSet { 2 } else { 1 };
+        set.len() <= Self::SMALL_MAX && set.bytes() <= trees * Self::SMALL_MAX * 80
+    }
+
     /// Of the words behind the key.
     pub(super) fn parse(words: &[Bytes]) -> Result<Self, Fault> {
         let [cursor, options @ ..] = words else { return syntax() };

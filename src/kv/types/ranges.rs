@@ -13,6 +13,9 @@ use bytes::Bytes;
 
 /// From this feature level on names are also found among members of different scores.
 const ANY_SCORES_LEVEL: u32 = 8;
+/// From this one on a score is read as Redis' `zslParseRange` does, with `strtod`: blanks before it are passed
+/// over, and none at all is 0. Clients send that for a variable without a value.
+const LENIENT_LEVEL: u32 = 23;
 /// About so many bytes of members are removed at a time.
 const REMOVED_BYTES: u64 = 256 * 1024;
 
@@ -43,7 +46,7 @@ enum Bound {
 
 impl Bound {
     /// `is_end`: what it names is left out by `(`, and else included, so the range ends behind it.
-    fn parse(word: &Bytes, by: By, is_end: bool) -> Result<Self, Fault> {
+    fn parse(level: u32, word: &Bytes, by: By, is_end: bool) -> Result<Self, Fault> {
         if by == By::Name {
             return match word.split_first() {
                 Some((b'[', _)) => Ok(Self::Name { at: word.slice(1..), behind: is_end }),
@@ -57,7 +60,12 @@ impl Bound {
             Some((b'(', rest)) => (rest, true),
             _ => (word.as_ref(), false),
         };
-        let at = number::float(text).ok_or_else(|| ReplyError::err("min or max is not a float"))?;
+        let at = match text {
+            _ if level < LENIENT_LEVEL => number::float(text),
+            [] => Some(0.0),
+            _ => number::float(text.trim_ascii_start()),
+        };
+        let at = at.ok_or_else(|| ReplyError::err("min or max is not a float"))?;
         Ok(Self::Score { at, behind: left_out != is_end })
     }
 
@@ -127,6 +135,7 @@ enum Ends {
 impl Range {
     /// Of the two words for its ends, and its options. `by` and `back`: as the command's name says.
     fn parse(
+        level: u32,
         ends: [&Bytes; 2],
         options: &[Bytes],
         by: Option<By>,
@@ -169,7 +178,8 @@ impl Range {
             By::Place => Ends::Places(integer(first)?, integer(last)?),
             _ => {
                 let (least, most) = if back { (last, first) } else { (first, last) };
-                Ends::Bounds(Bound::parse(least, by, false)?, Bound::parse(most, by, true)?)
+                let bound = |word, is_end| Bound::parse(level, word, by, is_end);
+                Ends::Bounds(bound(least, false)?, bound(most, true)?)
             }
         };
         let (skip, most) = limit.unwrap_or((0, -1));
@@ -214,7 +224,7 @@ impl Range {
 }
 
 fn show(keys: &mut dyn Keys, words: &[Bytes], by: Option<By>, back: bool) -> Answer {
-    let range = Range::parse([&words[2], &words[3]], &words[4..], by, back)?;
+    let range = Range::parse(keys.level(), [&words[2], &words[3]], &words[4..], by, back)?;
     let (entry, ground) = keys.open(&words[1])?;
     let mut found = Gathered::new(ground);
     if let Some(scores) = Scores::find(entry, ground)? {
@@ -251,7 +261,7 @@ pub(super) fn zrevrangebylex(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
 }
 
 pub(super) fn zrangestore(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    let range = Range::parse([&words[3], &words[4]], &words[5..], None, false)?;
+    let range = Range::parse(keys.level(), [&words[3], &words[4]], &words[5..], None, false)?;
     if range.with_scores {
         return syntax();
     }
@@ -290,12 +300,12 @@ pub(super) fn store(
 }
 
 /// The range between the third and the fourth word.
-fn between(words: &[Bytes], by: By) -> Result<Range, Fault> {
-    Range::parse([&words[2], &words[3]], &[], Some(by), false)
+fn between(level: u32, words: &[Bytes], by: By) -> Result<Range, Fault> {
+    Range::parse(level, [&words[2], &words[3]], &[], Some(by), false)
 }
 
 fn number_of(keys: &mut dyn Keys, words: &[Bytes], by: By) -> Answer {
-    let range = between(words, by)?;
+    let range = between(keys.level(), words, by)?;
     let (entry, ground) = keys.open(&words[1])?;
     let Some(scores) = Scores::find(entry, ground)? else { return Ok(Reply::Integer(0)) };
     Ok(count(range.places(&scores)?.1))
@@ -310,7 +320,7 @@ pub(super) fn zlexcount(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
 }
 
 fn remove(keys: &mut dyn Keys, words: &[Bytes], by: By, event: &'static str) -> Answer {
-    let range = between(words, by)?;
+    let range = between(keys.level(), words, by)?;
     let (entry, ground) = keys.open(&words[1])?;
     let Some(mut scores) = Scores::find(entry, ground)? else { return Ok(Reply::Integer(0)) };
     let (from, all) = range.places(&scores)?;

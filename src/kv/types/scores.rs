@@ -1,5 +1,5 @@
 //! Members with scores, as sorted sets keep them: one tree in the order of scores, and, as soon as that has
-//! several nodes, one from members to scores.
+//! several leaves, one from members to scores.
 
 use super::arguments::hashed;
 use crate::kv::answer::{DamagedRow, Fault};
@@ -144,10 +144,10 @@ impl<'a> Scores<'a> {
         Ok(taken)
     }
 
-    /// The second tree is there when the first has several nodes, and only then.
+    /// The second tree is there when the first has several leaves, and only then.
     fn settle(&mut self) -> Result<(), Fault> {
         let is_indexed = self.held.index_reader(self.ground).is_some();
-        if is_indexed != self.held.is_lone() {
+        if is_indexed != (self.held.is_lone() || self.held.len() == 1) {
             return Ok(());
         }
         self.held.set_indexed(!is_indexed, self.ground)?;

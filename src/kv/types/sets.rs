@@ -2,7 +2,7 @@
 
 use super::algebra::{Combine, Combined};
 use super::arguments::{
-    HASH_BYTES, Scan, count, counted, hashed, is, look, natural, positive, syntax,
+    HASH_BYTES, Scan, are_weighed, count, counted, hashed, is, look, natural, positive, syntax,
 };
 use super::integers;
 use super::samples::{Sample, drawn};
@@ -136,11 +136,6 @@ fn smembers(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     })
 }
 
-/// A set of so many members comes in one step of a scan, if they have about 64 bytes at most: Redis' own
-/// `set-max-listpack-entries` and `set-max-listpack-value`.
-const SMALL_MAX: u64 = 128;
-const SMALL_BYTES_MAX: u64 = SMALL_MAX * 80;
-
 fn sscan(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let mut scan = Scan::parse(&words[2..])?;
     let (entry, ground) = keys.open(&words[1])?;
@@ -151,9 +146,8 @@ fn sscan(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         members.retain(|member| scan.fits(ground, member));
         return Scan::reply(0, gathered(ground, members));
     }
-    let is_small = |set: &Collection| set.len() <= SMALL_MAX && set.bytes() <= SMALL_BYTES_MAX;
-    if ground.level() >= CORNERS_LEVEL && set.as_deref().is_some_and(is_small) {
-        scan.count = SMALL_MAX;
+    if ground.level() >= CORNERS_LEVEL && set.as_deref().is_some_and(Scan::is_one_step) {
+        scan.count = Scan::SMALL_MAX;
     }
     let elements = set.as_ref().map(|set| set.reader(ground));
     scan.step(ground, elements, &|element| vec![member_of(element)])
@@ -189,14 +183,15 @@ fn spop(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     };
     let length = set.len();
     let popped = wanted.unwrap_or(1).min(length);
+    let is_weighed = are_weighed(ground, popped);
     // About as large as others are.
     let bytes = (set.bytes() / length.max(1) + element_bytes(ground) as u64) * popped;
     let bytes = if ground.level() >= 4 { bytes } else { set.bytes() };
-    if popped > 1 && bytes > ground.room() as u64 {
+    if is_weighed && bytes > ground.room() as u64 {
         return Err(ReplyError::reply_too_large().into());
     }
     let places = drawn(&mut chance, popped, length);
-    if popped > 1 && ground.level() >= FITTING_LEVEL && set.bytes() > ground.room() as u64 / 2 {
+    if is_weighed && ground.level() >= FITTING_LEVEL && set.bytes() > ground.room() as u64 / 2 {
         // Those that were drawn may be the large ones.
         let mut bytes = 0;
         for place in &places {

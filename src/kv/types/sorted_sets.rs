@@ -411,15 +411,19 @@ fn zrandmember(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     })
 }
 
+/// From this feature level on a small sorted set comes at once and in its order, also if it has several nodes.
+const ONE_STEP_LEVEL: u32 = 23;
+
 fn zscan(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let scan = Scan::parse(&words[2..])?;
     let (entry, ground) = keys.open(&words[1])?;
     let Some(scores) = Scores::find(entry, ground)? else {
         return scan.step(ground, None, &|_| Vec::new());
     };
-    let shown = |member, score| vec![Reply::Bulk(member), Reply::text(number::score(score))];
-    let Some(index) = scores.held.index_reader(ground) else {
-        // A small one comes at once.
+    let written = |score| Reply::text(number::score_at(ground.level(), score));
+    let shown = |member, score| vec![Reply::Bulk(member), written(score)];
+    let is_small = ground.level() >= ONE_STEP_LEVEL && Scan::is_one_step(scores.held);
+    let Some(index) = scores.held.index_reader(ground).filter(|_| !is_small) else {
         let mut found = Gathered::kept(ground);
         scores.held.reader(ground).walk(0, false, &mut |element| {
             let (member, score) = scored(&element);

@@ -1,7 +1,8 @@
-//! Commands that may give fewer elements than there are, on more than a reply has room for.
+//! Commands on more than a reply has room for: they give fewer elements, or take none.
 
-use super::{Replica, b, error, words};
-use crate::kv::{Command, Reply, Words};
+use super::{GENERATION, Replica, b, error, parsed, words};
+use crate::kv::{Command, EntryBuilder, Reply, Words};
+use crate::time::UnixMillis;
 use bytes::Bytes;
 
 const LARGE: usize = 4 << 20;
@@ -93,7 +94,7 @@ fn nothing_is_popped_that_the_reply_has_no_room_for() {
     let mut replica = Replica::new();
     fill(&mut replica, "SADD s #");
     let outcomes = (0..20).map(|seed| {
-        let (mut replica, mut pop) = (replica.copied(super::GENERATION), words("SPOP s 32"));
+        let (mut replica, mut pop) = (replica.copied(GENERATION), words("SPOP s 32"));
         pop.draw(&mut || seed);
         let reply = replica.run_at(22, &pop);
         let is_refused = matches!(reply, Reply::Error(_));
@@ -105,4 +106,72 @@ fn nothing_is_popped_that_the_reply_has_no_room_for() {
         is_refused
     });
     assert!((1..20).contains(&outcomes.filter(|is_refused| *is_refused).count()));
+}
+
+#[test]
+fn of_the_entries_that_are_named_those_are_claimed_that_fit() {
+    let mut replica = streams(&["s"]);
+    (0..ELEMENTS).for_each(|_| _ = read(&mut replica, "s >"));
+    let claim = words(&format!("XCLAIM s g other 1000 {}", all_ids("").join(" ")));
+    assert!(error(&replica.run_at(22, &claim)).contains("too large"));
+    assert_eq!(replica.run_at(23, &claim), Reply::Array(Vec::new()), "none is idle");
+    replica.tick(1_000);
+    let mut claimed = Vec::new();
+    while claimed.len() < ELEMENTS {
+        let reply = replica.run_at(23, &claim);
+        assert!(!items(&reply).is_empty(), "it gets on");
+        claimed.extend(items(&reply).iter().map(|entry| text(&items(entry)[0])));
+        let pending = replica.read(&words("XPENDING s g - + 99 other"));
+        assert_eq!(items(&pending).len(), claimed.len());
+    }
+    assert_eq!(claimed, all_ids(""));
+}
+
+fn together(commands: impl IntoIterator<Item = Command>) -> Command {
+    Command::Together { watched: Vec::new(), commands: commands.into_iter().collect() }
+}
+
+#[test]
+fn a_transaction_removes_nothing_behind_a_command_that_has_met_a_limit() {
+    let mut replica = Replica::new();
+    fill(&mut replica, "RPUSH q");
+    let script = |text| parsed(&["EVAL", text, "0"]);
+    for refused in [
+        words("LRANGE q 0 99"),
+        parsed(&["COPY", "q", "backup"]),
+        parsed(&["APPEND", "log", &"x".repeat(999)]),
+        script("redis.call('publish','c','m') return redis.call('lrange','q',0,99)"),
+        script("while true do end"),
+    ] {
+        let batch =
+            together([words("RPUSH l x"), refused, words("LTRIM q 100 -1"), words("LLEN q")]);
+        for (level, left) in [(22, 0), (23, ELEMENTS as i64)] {
+            let reply = replica.copied(GENERATION).run_at(level, &batch);
+            let [pushed, _, trim, length] = items(&reply) else { panic!("four replies") };
+            assert_eq!([pushed, length], [&Reply::Integer(1), &Reply::Integer(left)], "{batch:?}");
+            assert!(level == 22 || error(trim).contains("has met a limit"));
+        }
+    }
+    let wrong = replica.run_at(23, &together([words("SADD q x"), words("LTRIM q 100 -1")]));
+    assert_eq!(items(&wrong)[1], Reply::Ok, "behind other errors it goes on, as in Redis");
+}
+
+#[test]
+fn every_single_element_that_is_taken_is_told() {
+    let script = parsed(&["EVAL", "return redis.call('lpop','k')", "0"]);
+    for (add, take, count) in [
+        ("RPUSH k", words("LPOP k"), "LLEN k"),
+        ("RPUSH k", script, "LLEN k"),
+        ("SADD k", words("SPOP k"), "SCARD k"),
+        ("ZADD k #", words("ZPOPMIN k"), "ZCARD k"),
+    ] {
+        let mut replica = Replica::new();
+        fill(&mut replica, add);
+        let mut entry = EntryBuilder::new(UnixMillis(replica.time)).of_level(23);
+        (0..ELEMENTS).for_each(|_| entry.push(&take, None));
+        let replies = replica.apply(&entry.finish());
+        let told = replies.iter().filter(|reply| reply.bytes() >= LARGE).count();
+        assert!((12..=16).contains(&told), "{told} of {take:?}");
+        assert_eq!(replica.read(&words(count)), Reply::Integer((ELEMENTS - told) as i64));
+    }
 }

@@ -465,3 +465,59 @@ fn a_script_may_go_through_a_list_for_as_long_as_it_has_time() {
     let replies = [21, 22].map(|level| replica.run_at(level, &parsed(&["EVAL", text, "0"])));
     assert!(matches!(replies, [Reply::Error(_), Reply::Integer(1)]), "{replies:?}");
 }
+
+#[test]
+fn an_empty_bound_is_zero() {
+    let mut replica = Replica::new();
+    replica.run(words("ZADD z -1 a 0 b 1 c"));
+    for (bound, count) in [("", 2), ("(", 1), (" 1", 1), ("( -1", 2)] {
+        let script = parsed(&["EVAL", "return redis.call('zcount','z',ARGV[1],9)", "0", bound]);
+        for command in [script, parsed(&["ZRANGESTORE", "to", "z", bound, "9", "BYSCORE"])] {
+            assert!(error(&replica.run_at(22, &command)).contains("min or max is not a float"));
+            assert_eq!(replica.run_at(23, &command), Reply::Integer(count), "{bound:?}");
+        }
+    }
+    for bound in [" ", "1 ", "(("] {
+        let script = parsed(&["EVAL", "return redis.call('zcount','z',ARGV[1],9)", "0", bound]);
+        assert!(error(&replica.run_at(23, &script)).contains("not a float"), "{bound:?}");
+    }
+}
+
+#[test]
+fn a_small_sorted_set_comes_in_one_step_of_a_scan() {
+    let mut replica = Replica::new();
+    (0..128).for_each(|at| _ = replica.run(words(&format!("ZADD z {at} {at:064}"))));
+    let text = "local all = redis.call('zscan','z',0)[2] return {#all, all[#all] == '127'}";
+    let [before, now] = [22, 23].map(|level| replica.run_at(level, &parsed(&["EVAL", text, "0"])));
+    assert_eq!(before, Reply::Array(vec![Reply::Integer(20), Reply::Nil]));
+    assert_eq!(now, Reply::Array(vec![Reply::Integer(256), Reply::Integer(1)]));
+}
+
+#[test]
+fn entries_that_are_left_to_others_are_not_read() {
+    let [(before, many), (now, few)] = [22, 23].map(|level| {
+        let mut replica = Replica::new();
+        let mut run = |line: &str| replica.run_at(level, &words(line));
+        (1..=100).for_each(|at| _ = run(&format!("XADD s {at}-0 f {}", "v".repeat(2_000))));
+        run("XGROUP CREATE s g 0");
+        run("XREADGROUP GROUP g one STREAMS s >");
+        run("XDEL s 5-0");
+        run("XTRIM s MINID 3");
+        let gets = replica.rows.gets.get();
+        let reply = replica.run_at(level, &words("XAUTOCLAIM s g two 1000 0"));
+        (reply, replica.rows.gets.get() - gets)
+    });
+    let gone = Reply::Array(["1-0", "2-0", "5-0"].map(bulk).into());
+    assert_eq!(now, Reply::Array(vec![bulk("0-0"), Reply::Array(Vec::new()), gone]));
+    assert!(before == now && many > few + 90, "{many}, {few}");
+}
+
+#[test]
+fn a_score_of_nanoseconds_has_all_its_digits() {
+    let mut replica = Replica::new();
+    replica.run(words("ZADD z 1700000000000000000 m"));
+    for text in ["return redis.call('zscore','z','m')", "return redis.call('zscan','z',0)[2][2]"] {
+        let scores = [22, 23].map(|level| replica.run_at(level, &parsed(&["EVAL", text, "0"])));
+        assert_eq!(scores, ["1.7e+18", "1700000000000000000"].map(bulk));
+    }
+}

@@ -157,3 +157,25 @@ fn neither_deep_replies_nor_unpacked_values_outgrow_their_room() {
         assert_eq!(run(19), Reply::Nil);
     }
 }
+
+#[test]
+fn no_two_that_may_write_are_told_the_same_time() {
+    let text = "local t = redis.call('time') assert(t[2] == redis.call('time')[2]) return t[1] * 1e6 + t[2]";
+    let (script, mut replica) = (eval(text, &[], &[]), Replica::new());
+    let start = replica.time.cast_signed() * 1_000;
+    let mut told = Vec::from([22, 22, 23, 23].map(|level| replica.run_at(level, &script)));
+    replica = replica.reopened();
+    told.push(replica.run_at(23, &script));
+    replica.tick(1);
+    told.push(replica.run_at(23, &script));
+    assert_eq!(told, [0, 0, 0, 1, 2, 1_000].map(|later| Reply::Integer(start + later)));
+}
+
+#[test]
+fn an_error_of_keys_in_several_slots_is_raised() {
+    let script =
+        eval("redis.call('mset','a',1,'b',string.rep('x',999)) return 'went on'", &[], &[]);
+    let mut replica = Replica::new();
+    assert_eq!(replica.run_at(22, &script), bulk("went on"));
+    assert!(error(&replica.run_at(23, &script)).contains("user_script:1"));
+}

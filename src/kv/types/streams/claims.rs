@@ -16,6 +16,9 @@ const CLAIMED: u64 = 100;
 const LOOKS_EACH: u64 = 10;
 /// From this feature level on XPENDING reads all consumers only if it has found an entry, and was not told whose.
 const FEW_NAMES_LEVEL: u32 = 16;
+/// From this one on XAUTOCLAIM does not read the entries that it leaves to others, unless they may have been deleted.
+/// And XCLAIM takes as many as fit its reply.
+const FEW_ENTRIES_LEVEL: u32 = 23;
 
 fn no_group(key: &[u8], group: &[u8]) -> Fault {
     let [key, group] = [crate::database::split(key).1, group].map(String::from_utf8_lossy);
@@ -162,13 +165,37 @@ fn number_of(word: &[u8], what: &str, command: &str) -> Result<i64, Fault> {
     Ok(number::integer(word).ok_or_else(refusal)?)
 }
 
+/// How many of these ids can be gone through, until the reply has no room for another entry that is claimed.
+fn fitting(
+    stream: &Stream<'_>,
+    ids: &[Id],
+    is_claimed: impl Fn(Id) -> Result<bool, Fault>,
+) -> Result<usize, Fault> {
+    let takes_fewer = stream.ground.level() >= FEW_ENTRIES_LEVEL;
+    let (mut found, mut places) = (Gathered::kept(stream.ground), Vec::new());
+    for (place, id) in ids.iter().enumerate() {
+        if (!takes_fewer || is_claimed(*id)?)
+            && let Some(entry) = stream.entry(*id)?
+        {
+            places.push(place);
+            if !found.push(entry) {
+                break;
+            }
+        }
+    }
+    if takes_fewer {
+        found.keep_what_fits();
+    }
+    Ok(places.get(found.finish()?.len()).copied().unwrap_or(ids.len()))
+}
+
 pub(super) fn xclaim(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     const NAME: &str = "XCLAIM";
     let (entry, ground) = keys.open(&words[1])?;
     let (mut stream, mut group) = member(entry, ground, words)?;
     let now = ground.time().0;
     let idle = number_of(&words[4], "min-idle-time", NAME)?.max(0);
-    let ids: Vec<Id> = words[5..].iter().map_while(|word| parse(word, 0).ok()).collect();
+    let mut ids: Vec<Id> = words[5..].iter().map_while(|word| parse(word, 0).ok()).collect();
     let mut rest = &words[5 + ids.len()..];
     let (mut time, mut deliveries, mut force, mut only_ids, mut last) =
         (None, None, false, false, 0);
@@ -208,17 +235,10 @@ pub(super) fn xclaim(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     }
     // Clocks differ: what lies in the future was just now.
     let time = time.and_then(|time| u64::try_from(time).ok()).filter(|time| *time <= now);
-    let has_room = only_ids || {
-        let mut found = Gathered::kept(ground);
-        for id in &ids {
-            if !stream.entry(*id)?.is_none_or(|entry| found.push(entry)) {
-                break;
-            }
-        }
-        found.finish().is_ok()
-    };
-    if !has_room {
-        return Err(ReplyError::reply_too_large().into());
+    let is_left = |before: Pending| now.saturating_sub(before.time).cast_signed() >= idle;
+    let is_claimed = |before: Option<Pending>| before.map_or(force, is_left);
+    if !only_ids {
+        ids.truncate(fitting(&stream, &ids, |id| Ok(is_claimed(stream.pending(group, id)?)))?);
     }
     if last > group.last {
         group.last = last;
@@ -234,8 +254,7 @@ pub(super) fn xclaim(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
             stream.settle(group, id)?;
             continue;
         }
-        let is_left = |before: Pending| now.saturating_sub(before.time).cast_signed() >= idle;
-        if before.map_or(force, is_left) {
+        if is_claimed(before) {
             claim.take(&mut stream, id, before)?;
             claimed.push(claim.show(&stream, id)?);
         }
@@ -271,14 +290,24 @@ pub(super) fn xautoclaim(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     // What is looked at is chosen before anything changes.
     let (mut chosen, mut next, mut looks) = (Vec::new(), 0, most.saturating_mul(LOOKS_EACH));
     let mut found = Gathered::kept(ground);
+    let (history, mut first) = (stream.held.history(), None);
     stream.each_pending(group, None, from, &mut |id, pending| {
         if looks == 0 || chosen.len() as u64 >= most {
             next = id;
             return Ok(false);
         }
         looks -= 1;
-        let entry = if only_ids { stream.has(id)?.then(|| shown(id)) } else { stream.entry(id)? };
         let is_left = now.saturating_sub(pending.time).cast_signed() >= idle;
+        // XSETID may hide a deleted one: that is then found once it is left.
+        if !is_left && id > history.deleted && ground.level() >= FEW_ENTRIES_LEVEL {
+            if first.is_none() {
+                first = stream.edge(false)?;
+            }
+            if first.is_some_and(|first| id >= first) {
+                return Ok(true);
+            }
+        }
+        let entry = if only_ids { stream.has(id)?.then(|| shown(id)) } else { stream.entry(id)? };
         match entry {
             Some(entry) if is_left => {
                 chosen.push((id, Some(pending)));

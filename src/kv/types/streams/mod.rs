@@ -100,7 +100,7 @@ pub(in crate::kv) const COMMANDS: &[Spec] = &[
         .costs("O(N + M) for N entries looked at and M consumers"),
     stream("xrange", -4, READONLY, writing::xrange).keys(READ).flows()
         .since("5.0.0", "Reads the entries between two IDs.").costs("O(log(N)+M) for M entries"),
-    stream("xread", -4, READONLY | BLOCKING, reading::xread).keys(SOURCES)
+    stream("xread", -4, READONLY | BLOCKING, reading::xread).keys(SOURCES).flows_lately()
         .since("5.0.0", "Reads what is behind an ID in several streams, or waits for it.")
         .costs("O(log(N)+M) for M entries"),
     stream("xreadgroup", -7, WRITE | BLOCKING, reading::xreadgroup).keys(SHARED)
