@@ -163,7 +163,7 @@ fn a_replica_is_followed_and_what_is_refused_is_made_up_for() {
     is_copied(&mut theirs, "selected");
     let cluster = Cluster::start();
     let (import, _) = follow(&cluster, &replica);
-    // More than an entry may write, and a removal that overtakes; then keys of two groups.
+    // More than an entry may write, and a removal behind it; then keys of two groups.
     theirs.line("MULTI");
     for _ in 0..40 {
         theirs.line("COPY {a}large {a}copy REPLACE");

@@ -186,8 +186,8 @@ impl Machine {
         let mut is_stopped = false;
         for command in commands {
             if is_stopped && command.is_write() {
-                let text = "not done, since a command before it in the transaction has met a limit";
-                replies.push(ReplyError::err(text).into());
+                let why = "a command before it in the transaction has met a limit";
+                replies.push(ReplyError::not_done(why).into());
                 continue;
             }
             let reply = match self.run_admitted(rows, command) {

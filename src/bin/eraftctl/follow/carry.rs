@@ -76,7 +76,7 @@ async fn send_again(client: &Client, fates: &mut [Fate]) -> Result<(), Trouble> 
     Ok(())
 }
 
-/// The places of those that found no room, and were not overtaken on any key: removals need none.
+/// The places of those that found no room, and were not overtaken on any key: below feature level 23 removals go on.
 fn repeatable(fates: &[Fate]) -> Vec<usize> {
     let found_no_room = |(_, error): &Fate| error.as_ref().is_some_and(|it| it.code == "TRYAGAIN");
     let first = fates.iter().position(found_no_room).unwrap_or(fates.len());
