@@ -1,4 +1,4 @@
-//! The leader's machine is gone: how soon can one write again, and what does a dead follower cost? And what do clients notice of a
+//! The leader's machine is gone: how soon can one write again, and do two go on without the third? And what do clients notice of a
 //! lead that is handed over?
 
 use std::sync::atomic::{AtomicBool, Ordering};
