@@ -1,5 +1,6 @@
 //! How a command ends.
 
+use super::exceeded;
 use super::reply::{Redirect, Reply, ReplyError};
 use crate::effort::Effort;
 
@@ -43,7 +44,7 @@ impl From<DamagedRow> for Fault {
 /// Ends a command that has taken too long. Whoever asks has changed nothing yet.
 pub(in crate::kv) fn check_time(effort: &Effort) -> Result<(), Fault> {
     if effort.is_over() {
-        return Err(ReplyError::err("the command takes too long, ask for less at a time").into());
+        return Err(ReplyError::err(format!("{}, ask for less at a time", exceeded::TIME)).into());
     }
     Ok(())
 }

@@ -3,6 +3,7 @@
 //! System errors come in two classes that are never mixed up: *not done* (sending it again is safe) and
 //! *outcome unknown* (it may or may not have been carried out).
 
+use super::exceeded;
 use super::head::{Head, Shape};
 use super::pubsub::News;
 use crate::codec::{self, DecodeError};
@@ -109,20 +110,6 @@ impl Redirect {
     }
 }
 
-const REPLY_TOO_LARGE: &str = "reply too large, ask for less at a time";
-const VALUE_TOO_LARGE: &str = "value is larger than ";
-/// How the errors begin that come of limits which Redis does not have. Part of the replicated state machine.
-const OF_LIMITS: [&str; 8] = [
-    REPLY_TOO_LARGE,
-    VALUE_TOO_LARGE,
-    "collections of more than ",
-    "the value is too large to be restored",
-    "the command takes too long",
-    "the script was ended",
-    "the script publishes too much",
-    "the script and the commands sent with it write too much",
-];
-
 /// An error, by its first word and the rest.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReplyError {
@@ -201,7 +188,7 @@ impl ReplyError {
     /// More than one reply may carry.
     #[must_use]
     pub fn reply_too_large() -> Self {
-        Self::err(REPLY_TOO_LARGE)
+        Self::err(exceeded::REPLY)
     }
 
     /// The same of a read that cannot be told at length: it would see the writes behind it.
@@ -263,14 +250,14 @@ impl ReplyError {
     /// [`ReplyError::in_redis_words`].
     #[must_use]
     pub fn value_too_large(limit: u64) -> Self {
-        Self::err(format!("{VALUE_TOO_LARGE}{limit} bytes"))
+        Self::err(format!("{}{limit} bytes", exceeded::VALUE))
     }
 
     /// The error as Redis would tell its clients.
     #[must_use]
     pub fn in_redis_words(self) -> Self {
         // A script's own error may begin alike.
-        let limit = self.text.strip_prefix(VALUE_TOO_LARGE).and_then(|it| it.split_once(" bytes"));
+        let limit = self.text.strip_prefix(exceeded::VALUE).and_then(|it| it.split_once(" bytes"));
         if self.code == "ERR" && limit.is_some_and(|(limit, _)| limit.parse::<u64>().is_ok()) {
             return Self::err("string exceeds maximum allowed size (proto-max-bulk-len)");
         }
@@ -364,7 +351,7 @@ impl Reply {
     /// Whether it is [`ReplyError::reply_too_large`].
     #[must_use]
     pub fn is_too_large(&self) -> bool {
-        matches!(self, Self::Error(error) if error.code == "ERR" && error.text == REPLY_TOO_LARGE)
+        matches!(self, Self::Error(error) if error.code == "ERR" && error.text == exceeded::REPLY)
     }
 
     /// Whether it is an error that Redis would not have given: a command, or one of a script, has met a limit.
@@ -372,7 +359,7 @@ impl Reply {
         match self {
             Self::Published(_, reply) => reply.is_of_limit(),
             Self::Error(ReplyError { code, text }) => {
-                code == "TRYAGAIN" || OF_LIMITS.iter().any(|start| text.starts_with(start))
+                code == "TRYAGAIN" || exceeded::ALL.iter().any(|start| text.starts_with(start))
             }
             _ => false,
         }
@@ -385,6 +372,13 @@ impl Reply {
             (Shape::Text, Self::Bulk(part)) => part.len() as u64,
             _ => 1,
         }
+    }
+
+    /// What TIME answers so many microseconds after 1970.
+    #[must_use]
+    pub fn time(micros: u64) -> Self {
+        let parts = [micros / 1_000_000, micros % 1_000_000];
+        Self::Array(parts.map(|part| Self::text(part.to_string())).to_vec())
     }
 
     /// 1 or 0.

@@ -29,6 +29,13 @@ fn send(client: &mut Client, words: &[String]) -> Reply {
 }
 
 #[test]
+fn the_time_has_microseconds() {
+    let cluster = Cluster::shared();
+    let mut client = cluster.client(1);
+    assert!((0..20).any(|_| !client.line("TIME").items()[1].text().ends_with("000")));
+}
+
+#[test]
 fn a_scan_finds_all_keys_for_clients_that_keep_cursors_as_floating_point_numbers() {
     let cluster = Cluster::shared();
     let keys: BTreeSet<String> = (0..3_000).map(|n| format!("scanned:{n}")).collect();

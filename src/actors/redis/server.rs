@@ -68,11 +68,7 @@ pub(super) async fn run(caller: &Caller, command: ServerCommand) -> Reply {
         ServerCommand::MemoryDoctor => Reply::Verbatim(Memory::of(caller).report()),
         ServerCommand::Role => info::replication::role(caller),
         ServerCommand::LastSave => Reply::Integer((shared.wall().0 / 1_000).cast_signed()),
-        ServerCommand::Time => {
-            let now = shared.wall_micros();
-            let parts = [now / 1_000_000, now % 1_000_000];
-            Reply::Array(parts.map(|part| Reply::text(part.to_string())).to_vec())
-        }
+        ServerCommand::Time => Reply::time(shared.wall_micros()),
         ServerCommand::PubSub(question) => {
             let tallies = Round::begin(&shared, question.clone()).finish().await;
             pubsub(&question, tallies, caller.login.limits())

@@ -8,6 +8,7 @@
 
 use super::fault::Answer;
 use crate::kv::command::Command;
+use crate::kv::exceeded;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::limits;
 use crate::shard::LEVEL_NEWEST;
@@ -137,9 +138,7 @@ impl Budget {
             if self.level < BEGUN_LEVEL || !command.is_write() {
                 return error;
             }
-            ReplyError::err(
-                "the script and the commands sent with it write too much. What it had written stays",
-            )
+            ReplyError::err(format!("{}. What it had written stays", exceeded::SCRIPT_WRITES))
         })
     }
 

@@ -8,6 +8,7 @@ use crate::database::split;
 use crate::ids::Bucket;
 use crate::kv::command::Describe;
 use crate::kv::events::Class;
+use crate::kv::exceeded;
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::rows::Rows;
@@ -127,8 +128,7 @@ impl Machine {
             return Ok(held);
         };
         if copy.trunk().bytes > COPY_BYTES_MAX {
-            let mut text =
-                format!("collections of more than {COPY_BYTES_MAX} bytes are not copied");
+            let mut text = format!("{}{COPY_BYTES_MAX} bytes are not copied", exceeded::COPY);
             if self.budget.level() >= WAY_OUT_LEVEL {
                 text += "; RENAME takes any size if both names have the same {tag}";
             }

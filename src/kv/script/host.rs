@@ -14,7 +14,7 @@ use crate::kv::eval::{Digest, Eval, Prepared, grammar_of};
 use crate::kv::parse::{self, ConnectionCommand, Parsed, ServerCommand, across, chosen};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::{Found, Name, Spec, flag, lacks_subcommand, lookup, lookup_subcommand};
-use crate::kv::{News, decimal, number};
+use crate::kv::{News, decimal, exceeded, number};
 use crate::lua::{Grammar, Host, Library, Meter, Text, Trouble, Value, show_number};
 use bytes::Bytes;
 use std::cell::Cell;
@@ -201,7 +201,7 @@ impl<'a> Redis<'a> {
             Parsed::Publish(news) => {
                 let bytes = self.published + news.channel.len() + news.payload.len();
                 if bytes > self.room() {
-                    return Err(ReplyError::err("the script publishes too much"));
+                    return Err(ReplyError::err(exceeded::SCRIPT_MESSAGES));
                 }
                 self.published = bytes;
                 self.news.push(news);
@@ -215,8 +215,7 @@ impl<'a> Redis<'a> {
                 let micros = self.micros.map_or_else(|| self.keeper.micros(), Ok);
                 let micros = micros.map_err(|row| self.damaged(row))?;
                 self.micros = Some(micros);
-                let parts = [micros / 1_000_000, micros % 1_000_000];
-                Ok(Reply::Array(parts.map(|part| Reply::text(part.to_string())).to_vec()))
+                Ok(Reply::time(micros))
             }
             // Nothing is waited for: whoever asks gets the answer when all of it is on a majority.
             Parsed::Server(ServerCommand::Wait { .. }) => Ok(Reply::Integer(0)),

@@ -11,6 +11,7 @@ use super::answer::{Answer, DamagedRow, Fault};
 use super::calls::Call;
 use super::command::Command;
 use super::eval::{Eval, Prepared};
+use super::exceeded;
 use super::reply::{Reply, ReplyError};
 use crate::database;
 use crate::effort::Cost;
@@ -156,7 +157,8 @@ fn told(trouble: Trouble, limits: Limits) -> (String, Option<u32>) {
         Trouble::Text(text) => (format!("ERR {}", cut(text.as_bytes())), None),
         Trouble::Excess(excess) => {
             let text = format!(
-                "ERR the script was ended: {excess}. What it had written stays. Let it do less at a time"
+                "ERR {}: {excess}. What it had written stays. Let it do less at a time",
+                exceeded::SCRIPT
             );
             (text, None)
         }

@@ -8,6 +8,7 @@ use super::streams::{Restored, dump_stream};
 use super::walk::kept_max;
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
+use crate::kv::exceeded;
 use crate::kv::flow::{Head, Shape};
 use crate::kv::keys::{Entry, Fields, Ground, Keys, Kind, Text, Value, fields_of};
 use crate::kv::reply::{Reply, ReplyError};
@@ -246,7 +247,7 @@ fn read(kind: u8, mut source: Bytes, ground: &dyn Ground) -> Result<Value, Fault
         let elements = if let Part::Entry(_, pairs) = &part { pairs.len().max(1) } else { 1 };
         bytes = bytes.saturating_add(part.bytes() + elements * each);
         if bytes > most {
-            return Err(ReplyError::err("the value is too large to be restored at once").into());
+            return Err(ReplyError::err(format!("{} at once", exceeded::RESTORE)).into());
         }
         match part {
             Part::Text(whole) => {

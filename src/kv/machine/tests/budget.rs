@@ -109,17 +109,39 @@ fn short_commands_do_not_fill_the_memory_with_nodes() {
     assert_eq!(done(again.take(20_000).collect()), 20_000);
 }
 
+fn restore(elements: u32) -> Command {
+    // A plain list with its length in 32 bits; each element has 60 bytes behind its length.
+    let all = [60; 61].repeat(elements as usize);
+    let list = [&[1, 0x80][..], &elements.to_be_bytes(), &all].concat();
+    let dump = rdb::sealed(list, rdb::version_of(rdb::Kind::List));
+    Command::Words(Words::new(vec![b("RESTORE"), b("list"), b("0"), dump.into()]).unwrap())
+}
+
 #[test]
 fn each_element_counts_when_a_key_is_restored() {
-    let restore = |elements: u32| {
-        // A plain list with its length in 32 bits; each element has 60 bytes behind its length.
-        let all = [60; 61].repeat(elements as usize);
-        let list = [&[1, 0x80][..], &elements.to_be_bytes(), &all].concat();
-        let dump = rdb::sealed(list, rdb::version_of(rdb::Kind::List));
-        Command::Words(Words::new(vec![b("RESTORE"), b("list"), b("0"), dump.into()]).unwrap())
-    };
     let mut replica = Replica::new();
     assert!(error(&replica.run_at(15, &restore(1_080_000))).contains("too large"));
     assert_eq!(replica.run_at(15, &restore(1_000)), Reply::Ok);
     assert_eq!(Replica::new().run_at(14, &restore(1_080_000)), Reply::Ok, "their bytes alone fit");
+}
+
+/// The other limits are in `fitting`.
+#[test]
+fn a_transaction_removes_nothing_behind_what_was_too_much() {
+    let script = |step| parsed(&["EVAL", &format!("while true do redis.call({step}) end"), "0"]);
+    let (name, pattern) = ("a".repeat(10_000), format!("*[a]b{}", "c".repeat(2 << 20)));
+    for (refused, why) in [
+        (restore(1_080_000), "ERR the value is too large to be restored at once"),
+        (parsed(&["SSCAN", "set", "0", "MATCH", &pattern]), "ERR the command takes too long"),
+        (script("'publish', 'c', ('x'):rep(1e6)"), "ERR the script publishes too much"),
+        (script("'copy', 'large', 'to', 'replace'"), "ERR the script and the commands sent with"),
+    ] {
+        let (mut replica, commands) = (replica(), vec![refused, del("large")]);
+        replica.run_at(23, &parsed(&["SADD", "set", &name]));
+        let reply = replica.run_at(23, &Command::Together { watched: Vec::new(), commands });
+        let Reply::Array(replies) = reply.without_news(&mut Vec::new()) else { panic!("{why}") };
+        assert!(error(&replies[0]).starts_with(why), "{:?}", replies[0]);
+        assert!(error(&replies[1]).contains("has met a limit"), "{why}");
+        assert_eq!(replica.read(&parsed(&["STRLEN", "large"])), Reply::Integer(LARGE as i64));
+    }
 }

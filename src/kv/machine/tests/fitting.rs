@@ -70,6 +70,15 @@ fn a_group_gets_through_any_backlog() {
 }
 
 #[test]
+fn a_reader_that_does_not_wait_asks_for_little_at_first() {
+    let replica = streams(&["s"]);
+    let read =
+        |options: &str| replica.read(&words(&format!("XREAD {options} STREAMS s 0")).briefly(23));
+    assert!(read("COUNT 1").is_too_large());
+    assert!(read("COUNT 1 BLOCK 0").bytes() > LARGE);
+}
+
+#[test]
 fn what_does_not_fit_is_claimed_next() {
     let mut replica = streams(&["s"]);
     let pending: usize = (0..ELEMENTS).map(|_| read(&mut replica, "s >").len()).sum();

@@ -166,6 +166,8 @@ fn no_two_that_may_write_are_told_the_same_time() {
     let mut told = Vec::from([22, 22, 23, 23].map(|level| replica.run_at(level, &script)));
     replica = replica.reopened();
     told.push(replica.run_at(23, &script));
+    let reading = super::parsed(&["EVAL_RO", text, "0"]);
+    assert_eq!(replica.read(&reading), Reply::Integer(start + 3), "time does not run back");
     replica.tick(1);
     told.push(replica.run_at(23, &script));
     assert_eq!(told, [0, 0, 0, 1, 2, 1_000].map(|later| Reply::Integer(start + later)));
