@@ -7,6 +7,7 @@ mod base;
 mod bits;
 mod format;
 mod json;
+mod matcher;
 mod math;
 mod message_pack;
 mod pattern;
