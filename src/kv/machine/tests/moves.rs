@@ -1,11 +1,12 @@
 //! Stories of one bucket that moves between two groups.
 
+mod mishaps;
+
 use super::{Replica, START, b, bulk, del, get, pttl, set, set_for, words};
-use crate::ids::{Bucket, Epoch, GroupId, Index};
+use crate::ids::{Bucket, Epoch, GroupId};
 use crate::kv::functions::{FunctionCommand, Libraries, Policy};
 use crate::kv::migration::{
-    Handoff, IncomingPhase, Item, MoveId, MoveRecord, MoveRefusal, MoveReply, Page, Progress,
-    Ranges,
+    Handoff, MoveId, MoveRecord, MoveRefusal, MoveReply, Page, Progress, Ranges,
 };
 use crate::kv::{Command, EntryBuilder, Interest, Redirect, Reply, ScanPage, SessionRef};
 use crate::limits::BUCKETS;
@@ -401,155 +402,6 @@ fn a_flush_during_a_move_is_copied_too() {
         let epoch = pair.b.machine.owned_runs()[0].1;
         assert!(epoch > Epoch(2), "the source had {}", Epoch(2));
     }
-}
-
-#[test]
-fn a_look_at_a_move_that_stands_still_carries_nothing() {
-    let mut pair = Pair::new();
-    pair.a.run(set("{a}x", "1"));
-    let id = pair.begin(&bucket_ranges("{a}x"));
-    let page = page(&pair.a, &pair.b, id, 0);
-    assert_eq!((page.items, page.becomes), (Vec::new(), Progress::START));
-    assert_eq!(self::page(&pair.a, &pair.b, id, 1).items.len(), 1, "a larger thing comes alone");
-}
-
-#[test]
-fn a_move_that_is_given_up_leaves_nothing_behind() {
-    let mut pair = Pair::new();
-    pair.a.run(set("{k}1", "v"));
-    let id = pair.begin(&bucket_ranges("k"));
-    pair.copy_all(id);
-    pair.a.run(set("{k}2", "v"));
-    assert_eq!(refusal(pair.a.step(&MoveRecord::Forget { id })), MoveRefusal::NotHandedOff(id));
-    for _ in 0..2 {
-        assert_eq!(pair.a.step(&MoveRecord::Cancel { id }), MoveReply::Done);
-        assert_eq!(pair.b.step(&MoveRecord::Discard { id }), MoveReply::Done);
-    }
-    assert_eq!(pair.a.run(set("{k}3", "v")), Reply::Ok);
-    let over = pair.a.step(&MoveRecord::Handoff { id, destination: Progress::START });
-    assert_eq!(refusal(over), MoveRefusal::Over(id));
-    assert_eq!(pair.a.machine.page(&pair.a.rows, id, &Progress::START, 9).ok(), None);
-    for replica in [&mut pair.a, &mut pair.b] {
-        replica.compact();
-        assert!(replica.machine.moves().is_empty());
-        assert!(replica.rows.rows.keys().all(|row| row[8] != 2));
-    }
-    assert_eq!((pair.a.data_rows(), pair.b.data_rows()), (3, 0));
-    let there = Redirect::NotHere { bucket: bucket_of(b"k") };
-    assert_eq!(pair.b.read(&get("{k}1")), Reply::Redirect(there));
-    // The next one begins anew.
-    let id = pair.begin(&bucket_ranges("k"));
-    pair.finish(id);
-    assert_eq!(pair.b.machine.stats().keys, 3);
-}
-
-#[test]
-fn late_copies_of_a_finished_moves_steps_change_nothing() {
-    let mut pair = Pair::new();
-    pair.a.run(set("{k}1", "old"));
-    let ranges = bucket_ranges("k");
-    let table = TableStamp::of(5);
-    let first = MoveRecord::BeginMove { ranges: ranges.clone(), to: B, table };
-    let MoveReply::Begun(id, outgoing) = pair.a.step(&first) else { panic!("not begun") };
-    let (epoch, begun) = (outgoing.epoch, outgoing.begun);
-    let mut steps = vec![MoveRecord::Pull { id, to: B, ranges, epoch, begun }];
-    assert_eq!(pair.b.step(&steps[0]), MoveReply::Done);
-    loop {
-        let page = page(&pair.a, &pair.b, id, 1_000);
-        if page.becomes == progress(&pair.b, id) {
-            break;
-        }
-        steps.push(chunk(&pair.b, id, page));
-        assert_eq!(pair.b.step(steps.last().unwrap()), MoveReply::Done);
-    }
-    let handoff = hand_off(&mut pair.a, &pair.b, id);
-    steps.push(chunk(&pair.b, id, page(&pair.a, &pair.b, id, 1_000)));
-    assert_eq!(pair.b.step(steps.last().unwrap()), MoveReply::Done);
-    steps.push(MoveRecord::Accept { id, handoff });
-    assert_eq!(pair.b.step(steps.last().unwrap()), MoveReply::Done);
-    assert_eq!(pair.a.step(&MoveRecord::Forget { id }), MoveReply::Done);
-    assert_eq!(pair.b.step(&MoveRecord::Close { id }), MoveReply::Done);
-    // The bucket goes home, and is written there.
-    let back = begin(&mut pair.b, &mut pair.a, &bucket_ranges("k"));
-    finish(&mut pair.b, &mut pair.a, back);
-    assert_eq!(pair.a.run(set("{k}1", "new")), Reply::Ok);
-    assert_eq!(refusal(pair.b.step(&steps[0])), MoveRefusal::Over(id));
-    for late in &steps[1..] {
-        assert_eq!(refusal(pair.b.step(late)), MoveRefusal::Unknown(id));
-    }
-    assert_eq!(pair.b.read(&get("{k}1")), moved("{k}1", A, 3));
-    assert_eq!(pair.b.machine.moves().incoming().count(), 0);
-}
-
-#[test]
-fn tables_of_a_config_group_that_was_recovered_are_newer_whatever_their_versions() {
-    let mut pair = Pair::new();
-    let begin = |key, table| MoveRecord::BeginMove { ranges: bucket_ranges(key), to: B, table };
-    assert!(matches!(pair.a.step(&begin("k", TableStamp::of(9))), MoveReply::Begun(..)));
-    let recovered = TableStamp { recoveries: 1, ..TableStamp::of(7) };
-    assert!(matches!(pair.a.step(&begin("z", recovered)), MoveReply::Begun(..)));
-    let lost = begin("y", TableStamp::of(10));
-    assert_eq!(refusal(pair.a.step(&lost)), MoveRefusal::OldTable(recovered));
-}
-
-#[test]
-fn what_contradicts_the_state_is_refused() {
-    let mut pair = Pair::new();
-    let ranges = bucket_ranges("k");
-    let (bucket, table) = (bucket_of(b"k"), TableStamp::of(5));
-    let begin = |to, table| MoveRecord::BeginMove { ranges: bucket_ranges("k"), to, table };
-    for nobody in [A, GroupId(0)] {
-        let refused = refusal(pair.a.step(&begin(nobody, table)));
-        assert_eq!(refused, MoveRefusal::NoDestination(nobody));
-    }
-    let refused = refusal(pair.b.step(&begin(A, table)));
-    assert_eq!(refused, MoveRefusal::NotOwned(bucket));
-    let MoveReply::Begun(id, _) = pair.a.step(&begin(B, table)) else { panic!("not begun") };
-    let again = refusal(pair.a.step(&begin(B, table)));
-    assert_eq!(again, MoveRefusal::InMove { bucket, id });
-    let old = MoveRecord::BeginMove { ranges: bucket_ranges("z"), to: B, table: TableStamp::of(4) };
-    assert_eq!(refusal(pair.a.step(&old)), MoveRefusal::OldTable(table));
-    let early = MoveRecord::Handoff { id, destination: Progress::START };
-    assert_eq!(refusal(pair.a.step(&early)), MoveRefusal::Incomplete(id));
-    let future = MoveId { number: 9, ..id };
-    assert_eq!(
-        refusal(pair.a.step(&MoveRecord::Cancel { id: future })),
-        MoveRefusal::Unknown(future)
-    );
-    let pull = |to, epoch| MoveRecord::Pull {
-        id,
-        to,
-        ranges: ranges.clone(),
-        epoch: Epoch(epoch),
-        begun: Index(1),
-    };
-    assert_eq!(refusal(pair.b.step(&pull(GroupId(9), 1))), MoveRefusal::Unknown(id));
-    assert!(matches!(refusal(pair.b.step(&pull(B, u32::MAX))), MoveRefusal::Malformed(_)));
-    assert_eq!(pair.b.step(&pull(B, 1)), MoveReply::Done);
-    assert_eq!(pair.b.step(&pull(B, 1)), MoveReply::Done);
-    let chunk = |expects: &Progress, becomes: &Progress, items: Vec<Item>| MoveRecord::Chunk {
-        id,
-        expects: expects.clone(),
-        becomes: becomes.clone(),
-        frozen: false,
-        items,
-    };
-    let changes = Progress::Changes { through: Index(9), within: None };
-    let row = |key: &str| Item::Row { key: b(key), deadline: None, value: b("v") };
-    for (record, word) in [
-        (chunk(&Progress::START, &Progress::START, vec![]), "go on"),
-        (chunk(&Progress::START, &changes, vec![row("foreign")]), "another move"),
-        (chunk(&Progress::START, &changes, vec![row(&"k".repeat(40_000))]), "too large"),
-    ] {
-        let why = refusal(pair.b.step(&record)).to_string();
-        assert!(why.contains(word), "{why}");
-    }
-    assert_eq!(pair.b.step(&chunk(&Progress::START, &changes, vec![row("k")])), MoveReply::Done);
-    let twice = refusal(pair.b.step(&chunk(&Progress::START, &changes, vec![row("k")])));
-    assert_eq!(twice, MoveRefusal::Elsewhere(id, Box::new(changes)));
-    assert_eq!(pair.b.machine.moves().coming(id).unwrap().phase, IncomingPhase::Coming);
-    pair.b.compact();
-    assert_eq!(pair.b.data_rows(), 1);
 }
 
 #[test]

@@ -1,0 +1,96 @@
+//! What reads wait for: a quorum unless there is a lease, and the expiry of what is due.
+
+use super::{Bench, FRIEND, ME, get, set};
+use crate::actors::group::event::Event;
+use crate::actors::liveness::{Health, PeerHealth};
+use crate::ids::{Index, NodeId, Term};
+use crate::raft::{self, Membership, Message, MessageBody, Role};
+use std::sync::Arc;
+
+#[test]
+fn a_read_by_lease_asks_nobody_and_says_until_when_it_is_good() {
+    let mut bench = Bench::with(
+        Some(raft::Lease { millis: 600 }),
+        Membership::of_voters([ME, FRIEND, NodeId(3)]),
+    );
+    for _ in 0..4 {
+        bench.handle(Event::Tick);
+    }
+    bench.friend = false;
+    bench.send(1, get());
+    let [Some(until)] = bench.reads[..] else { panic!("{:?}", bench.reads) };
+    assert!(until.0 > bench.now && until.0 <= bench.now + 600);
+    // A slow disk may cost the lead at any moment: then a quorum is asked.
+    let told = |slow| {
+        // Nobody is better, or the lead would be handed over.
+        let friend = PeerHealth { disk_slow: slow, ..PeerHealth::default() };
+        let health = Health { slow, peers: [(FRIEND, friend)].into(), ..Health::default() };
+        Event::Health { health: Arc::new(health), spread_ticks: 1 }
+    };
+    bench.handle(told(true));
+    bench.send(2, get());
+    assert_eq!(bench.reads.len(), 1);
+    bench.handle(told(false));
+    bench.send(3, get());
+    assert_eq!(bench.reads.len(), 2);
+    bench.now = until.0;
+    bench.send(4, get());
+    assert_eq!(bench.reads.len(), 2, "it has ended");
+    bench.friend = true;
+    for _ in 0..4 {
+        bench.handle(Event::Tick);
+    }
+    assert_eq!(bench.reads[2..], [None], "a quorum has answered for both");
+}
+
+#[test]
+fn a_new_leader_reads_behind_a_tick_until_it_knows_what_is_due() {
+    for is_slow in [true, false] {
+        let mut bench = Bench { is_slow, ..Bench::new() };
+        bench.send(1, set(1));
+        let term = Term(bench.driver.status().term.0 + 1);
+        let body = MessageBody::Heartbeat { commit: Index(0), round: 0 };
+        bench.handle(Event::Peer(bench.disk, vec![Message { from: FRIEND, to: ME, term, body }]));
+        while bench.driver.status().role != Role::Leader {
+            bench.handle(Event::Tick);
+        }
+        let before = bench.applied;
+        bench.send(2, get());
+        assert_eq!((bench.reads.len(), bench.applied.0 - before.0), (1, u64::from(is_slow)));
+    }
+}
+
+#[test]
+fn a_leader_that_has_not_heard_of_the_clocks_for_long_still_expires_keys() {
+    let mut bench = Bench::new();
+    bench.send(1, set(1));
+    bench.let_a_key_come_due();
+    let before = bench.applied;
+    bench.has_clocks = false;
+    bench.send(2, get());
+    assert_eq!((bench.reads.len(), bench.applied), (1, before.next()));
+}
+
+#[test]
+fn a_peer_reads_behind_the_entry_that_expires_what_is_due() {
+    let mut bench = Bench::new();
+    bench.let_a_key_come_due();
+    let (before, term) = (bench.applied, bench.driver.status().term);
+    let question = Message { from: FRIEND, to: ME, term, body: MessageBody::ReadIndex { id: 1 } };
+    bench.handle(Event::Peer(bench.disk, vec![question]));
+    assert_eq!(bench.told, [before.next()]);
+}
+
+#[test]
+fn a_read_does_not_go_by_the_time_of_an_entry_that_has_long_waited_to_be_applied() {
+    let mut bench = Bench::new();
+    bench.let_a_key_come_due();
+    bench.is_slow = true;
+    bench.handle(Event::Tick);
+    let first = bench.applied;
+    bench.now += 50;
+    bench.handle(Event::Tick);
+    assert_eq!(bench.applied, first, "nobody asks");
+    bench.send(1, get());
+    assert_eq!((bench.applied, bench.reads.len()), (first.next(), 1));
+}
