@@ -49,8 +49,8 @@ pub use eval::{Digest, Eval, Prepared, SCRIPT_BYTES_MAX, ScriptCommand};
 pub use events::{EventClasses, Interest, KeyEvent, Notices};
 pub use hash::{HASH_BITS, key_hash};
 pub use machine::{
-    ApplyError, Cut, DamagedRow, FLUSHED_MAX, FORESEEN_COMMANDS, Genesis, Machine, MachineStats,
-    Moment, OpenError, PageError, Programs, Rehearsal, Saved, StateDigest,
+    ApplyError, Cut, DamagedRow, FLUSHED_MAX, FORESEEN_COMMANDS, Finding, Genesis, Machine,
+    MachineStats, Moment, OpenError, PageError, Programs, Rehearsal, Saved, StateDigest,
 };
 pub use pubsub::{News, Question, Topic};
 pub use reply::{Redirect, Reply, ReplyError};

@@ -15,11 +15,12 @@ use crate::actors::group::event::{Applied, ApplyItem, ReplyTo, Route};
 use crate::actors::snapshots::View;
 use crate::actors::supervision::guarded;
 use crate::controls;
-use crate::ids::{Generation, GroupId, Index, Term};
+use crate::ids::{Epoch, Generation, GroupId, Index, Term};
 use crate::kv::Moment;
 use crate::net::message::{Answer, Outcome, Refusal};
 use crate::raft::{Entry, EntryKind, Membership, MembershipChange, SnapshotMeta};
 use crate::rows::{RowGeneration, generation_prefix};
+use crate::shard::BucketRange;
 use crate::store::state::{Batch, Command, Overlay};
 use crate::time::{MonoMillis, UnixMillis};
 use bytes::Bytes;
@@ -90,6 +91,8 @@ struct Hosted {
     news: bool,
     /// The revision of its holdings that the sink was told.
     holdings: Option<u64>,
+    /// The buckets that it served when its holdings were looked at last.
+    served: Vec<(BucketRange, Epoch)>,
     waiting: Waiting,
     /// The last term in which this replica led.
     led: Option<Term>,
@@ -451,8 +454,12 @@ impl<S: ApplySink> Applier<S> {
             if revision == hosted.holdings {
                 continue;
             }
-            changed.push(*group);
             let holdings = machine.holdings();
+            // Each page of a move is a revision, too.
+            if let Some(holdings) = holdings.as_ref().filter(|it| it.owned != hosted.served) {
+                hosted.served.clone_from(&holdings.owned);
+                changed.push(*group);
+            }
             if holdings.is_none_or(|holdings| self.sink.holdings(*group, holdings)) {
                 hosted.holdings = revision;
             }

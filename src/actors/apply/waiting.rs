@@ -8,7 +8,7 @@
 
 use super::told::{Name, Told};
 use crate::actors::group::event::{Call, Route};
-use crate::kv::Words;
+use crate::kv::{Finding, Words};
 use crate::net::message::Await;
 use crate::time::{MonoMillis, UnixMillis};
 use bytes::Bytes;
@@ -158,11 +158,11 @@ impl Waiting {
         !absent.is_empty()
     }
 
-    /// Those who are to be told now, in this order, and those of them whose places are to be kept. `ends` tries a
-    /// command as if those that it tried before were done, and says whether a key of it ends its waiting.
+    /// Those who are to be told now, in this order, and those of them whose places are to be kept. `rehearse` tries
+    /// a command, because of one of its keys, as if those that it tried before were done.
     pub(in crate::actors::apply) fn called(
         &mut self,
-        ends: &mut dyn FnMut(&Words, Option<&Bytes>) -> bool,
+        rehearse: &mut dyn FnMut(&Words, Option<&Bytes>) -> Finding,
         now: MonoMillis,
     ) -> (Vec<Name>, Vec<Call>) {
         let keys = std::mem::take(&mut self.stirred);
@@ -170,9 +170,9 @@ impl Waiting {
             return (Vec::new(), Vec::new());
         }
         for words in self.told.expected() {
-            ends(words, None);
+            rehearse(words, None);
         }
-        let (called, mut calls) = (self.finders(&keys, ends), Vec::new());
+        let (called, mut calls) = (self.finders(&keys, rehearse), Vec::new());
         for name in &called {
             // Who only reads takes nothing from others.
             if let Some(client) = self.clients.get(name).filter(|client| client.words.is_write()) {
@@ -187,9 +187,12 @@ impl Waiting {
     fn finders(
         &mut self,
         keys: &BTreeSet<Bytes>,
-        ends: &mut dyn FnMut(&Words, Option<&Bytes>) -> bool,
+        rehearse: &mut dyn FnMut(&Words, Option<&Bytes>) -> Finding,
     ) -> Vec<Name> {
         let (mut called, mut known) = (Vec::new(), BTreeSet::new());
+        // A rehearsal looks at all keys of a command: one for each of them would cost their square. What a BLMOVE
+        // brings meanwhile rings its bell when it is done.
+        let mut in_vain = BTreeSet::new();
         // Who waits at several may take from any: not before one who has waited there for longer.
         let mut keys = Vec::from_iter(keys);
         keys.sort_by_key(|key| self.queues.get(*key).and_then(|queue| queue.order.first()));
@@ -205,7 +208,15 @@ impl Waiting {
                 if known.contains(name) {
                     continue;
                 }
-                if empty.contains(&client.rivals) || !ends(&client.words, Some(key)) {
+                let finding = if empty.contains(&client.rivals) || in_vain.contains(name) {
+                    Finding::NothingThere
+                } else {
+                    rehearse(&client.words, Some(key))
+                };
+                if finding == Finding::Nothing {
+                    in_vain.insert(*name);
+                }
+                if finding != Finding::End {
                     empty.insert(&client.rivals);
                     if called.len() == before || spare == 0 {
                         // Thousands may wait behind it, for whom there is nothing either.
@@ -243,173 +254,4 @@ impl Waiting {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::super::told::PATIENCE_MILLIS;
-    use super::*;
-    use crate::actors::group::event::ReplyTo;
-    use crate::kv::Command;
-    use crate::net::message::UnitId;
-
-    const FROM: ReplyTo = ReplyTo::Worker(0);
-
-    fn name(unit: u64) -> Name {
-        (FROM, UnitId(unit).prelude())
-    }
-
-    fn keep_as(waiting: &mut Waiting, name: Name, line: &str, since: u64) {
-        let command = Command::Words(Words::of_line(line));
-        let wait = Await { command, since: UnixMillis(since), millis: 1_000 };
-        waiting.keep(name, Words::of_line(line), &wait, MonoMillis(0));
-    }
-
-    fn keep(waiting: &mut Waiting, unit: u64, line: &str, since: u64) {
-        keep_as(waiting, name(unit), line, since);
-    }
-
-    fn came(waiting: &mut Waiting, unit: u64) {
-        waiting.came(&[Route { to: FROM, unit: UnitId(unit), replies: 1 }]);
-    }
-
-    /// Those who are told when there are so many elements.
-    fn told(waiting: &mut Waiting, mut elements: u64, now: u64) -> Vec<u64> {
-        let mut ends = |_: &Words, _: Option<&Bytes>| {
-            let finds = elements > 0;
-            elements = elements.saturating_sub(1);
-            finds
-        };
-        let (called, _) = waiting.called(&mut ends, MonoMillis(now));
-        called.into_iter().map(|(_, unit)| unit.sequel().unwrap_or(unit).0).collect()
-    }
-
-    /// The same after a key has changed.
-    fn called(waiting: &mut Waiting, key: &'static str, elements: u64, now: u64) -> Vec<u64> {
-        waiting.stir([key.into()]);
-        told(waiting, elements, now)
-    }
-
-    #[test]
-    fn as_many_are_told_as_find_something_the_longest_first() {
-        let mut waiting = Waiting::default();
-        keep(&mut waiting, 1, "BLPOP a b 0", 30);
-        keep(&mut waiting, 2, "BRPOP a 0", 10);
-        keep(&mut waiting, 3, "BLMOVE a c LEFT LEFT 0", 20);
-        assert_eq!(called(&mut waiting, "c", 9, 0), [0; 0], "nobody takes from there");
-        assert_eq!(called(&mut waiting, "a", 2, 0), [2, 3]);
-        (2..=3).for_each(|unit| came(&mut waiting, unit));
-        assert_eq!(called(&mut waiting, "b", 1, 0), [1]);
-        came(&mut waiting, 1);
-        assert!(waiting.keys().is_empty() && waiting.next_look().is_none());
-    }
-
-    #[test]
-    fn what_somebody_was_told_of_is_left_to_it_for_its_time() {
-        let mut waiting = Waiting::default();
-        (1..=5).for_each(|unit| keep(&mut waiting, unit, "BLPOP a 0", unit));
-        assert_eq!(called(&mut waiting, "a", 1, 0), [1]);
-        assert_eq!(called(&mut waiting, "a", 2, 19), [2], "the first is still there");
-        assert_eq!(waiting.next_look(), Some(MonoMillis(PATIENCE_MILLIS)));
-        assert!(!waiting.pass_over(MonoMillis(PATIENCE_MILLIS - 1)));
-        assert!(waiting.pass_over(MonoMillis(PATIENCE_MILLIS)));
-        assert_eq!(told(&mut waiting, 2, PATIENCE_MILLIS), [3, 4], "one more, should it not come");
-        assert_eq!(waiting.next_look(), Some(MonoMillis(19 + PATIENCE_MILLIS)));
-    }
-
-    #[test]
-    fn a_slow_commit_wakes_no_others() {
-        let mut waiting = Waiting::default();
-        (1..=5).for_each(|unit| keep(&mut waiting, unit, "BLPOP a 0", unit));
-        assert_eq!(called(&mut waiting, "a", 2, 0), [1, 2]);
-        waiting.arrived((FROM, UnitId(1)));
-        assert!(waiting.pass_over(MonoMillis(PATIENCE_MILLIS)));
-        assert_eq!(told(&mut waiting, 2, PATIENCE_MILLIS), [3, 4], "in place of the second");
-        (3..=4).for_each(|unit| waiting.arrived((FROM, UnitId(unit))));
-        assert!(!waiting.pass_over(MonoMillis(900)));
-        assert!(waiting.pass_over(MonoMillis(2_000)), "they may have been refused");
-    }
-
-    #[test]
-    fn readers_of_the_same_are_tried_once_while_there_is_nothing() {
-        let mut waiting = Waiting::default();
-        for unit in 0..100 {
-            keep(&mut waiting, unit, &format!("XREAD BLOCK {unit} STREAMS a {}", unit % 2), unit);
-        }
-        let mut tried = 0;
-        let mut ends = |_: &Words, _: Option<&Bytes>| {
-            tried += 1;
-            false
-        };
-        waiting.stir(waiting.keys());
-        assert!(waiting.called(&mut ends, MonoMillis(0)).0.is_empty());
-        assert_eq!(tried, 2);
-        assert_eq!(called(&mut waiting, "a", 100, 0).len(), 100);
-        assert_eq!(waiting.next_look(), None, "nothing is left to them");
-    }
-
-    #[test]
-    fn who_cannot_be_known_when_it_comes_keeps_nobody_waiting() {
-        let mut waiting = Waiting::default();
-        (1..=3).for_each(|unit| keep_as(&mut waiting, (FROM, UnitId(unit)), "BLPOP a 0", unit));
-        assert_eq!(called(&mut waiting, "a", 1, 0), [1]);
-        waiting.stir(["a".into()]);
-        let mut elements = [true].into_iter();
-        let (called, calls) = waiting.called(&mut |_, _| elements.next().is_some(), MonoMillis(1));
-        assert!(called == [(FROM, UnitId(2))] && calls.is_empty());
-        assert!(waiting.pass_over(MonoMillis(PATIENCE_MILLIS)));
-        assert_eq!(told(&mut waiting, 1, PATIENCE_MILLIS), [3]);
-        keep(&mut waiting, 4, "BLPOP a 0", 4);
-        waiting.stir(["a".into()]);
-        let (called, calls) = waiting.called(&mut |_, _| true, MonoMillis(PATIENCE_MILLIS));
-        assert!(called == [name(4)] && calls.is_empty(), "nor has it to stand behind others");
-    }
-
-    #[test]
-    fn who_finds_nothing_stands_in_the_way_of_its_rivals_alone() {
-        let mut waiting = Waiting::default();
-        let lines = ["BLPOP a a 0", "BLPOP a 0", "XREAD BLOCK 0 STREAMS a 1", "BZPOPMIN a 0"];
-        (0..).zip(lines).for_each(|(unit, line)| keep(&mut waiting, unit, line, unit));
-        let mut tried = Vec::new();
-        let mut ends = |words: &Words, _: Option<&Bytes>| {
-            tried.push(words.spec().name);
-            words.spec().name == "bzpopmin"
-        };
-        waiting.stir(waiting.keys());
-        assert_eq!(waiting.called(&mut ends, MonoMillis(0)).0, [name(3)]);
-        assert_eq!(tried, ["blpop", "xread", "bzpopmin"]);
-        (1..=2).for_each(|unit| waiting.remove(name(unit)));
-        assert!(waiting.queues.values().flat_map(|queue| queue.kinds.values()).eq([&1]));
-    }
-
-    #[test]
-    fn all_keys_of_who_has_come_are_looked_at_again() {
-        let mut waiting = Waiting::default();
-        keep(&mut waiting, 1, "BLPOP a b 0", 1);
-        keep(&mut waiting, 2, "BLPOP b 0", 2);
-        assert_eq!(called(&mut waiting, "b", 1, 0), [1]);
-        assert_eq!(told(&mut waiting, 2, 0), [0; 0], "nothing has happened");
-        came(&mut waiting, 1);
-        assert_eq!(told(&mut waiting, 1, 0), [2]);
-    }
-
-    #[test]
-    fn the_key_at_which_somebody_has_waited_for_longest_comes_first() {
-        let mut waiting = Waiting::default();
-        keep(&mut waiting, 1, "BLPOP b 0", 1);
-        keep(&mut waiting, 2, "BLPOP b a 0", 2);
-        waiting.stir(waiting.keys());
-        let (_, calls) = waiting.called(&mut |_, _| true, MonoMillis(0));
-        assert!(calls.iter().map(|call| call.unit.0).eq([1, 2]));
-    }
-
-    #[test]
-    fn who_gives_up_is_forgotten() {
-        let mut waiting = Waiting::default();
-        keep(&mut waiting, 1, "BLPOP a 0", 1);
-        keep(&mut waiting, 2, "BLPOP a 0", 2);
-        keep(&mut waiting, 2, "BLPOP a 0", 2);
-        waiting.remove(name(1));
-        assert!(waiting.take_ended(MonoMillis(999)).is_empty());
-        assert_eq!(waiting.take_ended(MonoMillis(1_000)), [name(2)]);
-        assert_eq!(waiting.take_left().len(), 1);
-        assert!(waiting.is_idle() && waiting.next_look().is_none());
-    }
-}
+mod tests;

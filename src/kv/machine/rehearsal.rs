@@ -17,6 +17,17 @@ pub struct Rehearsal<'a, R> {
     desk: Desk,
 }
 
+/// What a command that waits would find.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Finding {
+    /// Something to take, or a refusal: its waiting ends.
+    End,
+    /// Nothing, at any of its keys.
+    Nothing,
+    /// Nothing at the keys that were asked about.
+    NothingThere,
+}
+
 impl Machine {
     /// Begins to try commands.
     pub fn rehearse<'a, R: Rows>(&'a self, rows: &'a R) -> Rehearsal<'a, R> {
@@ -25,8 +36,8 @@ impl Machine {
 }
 
 impl<R: Rows> Rehearsal<'_, R> {
-    /// Whether a command would find something to take, or be refused, because of these keys of its own.
-    pub fn ends<'a>(&mut self, words: &Words, keys: impl IntoIterator<Item = &'a Bytes>) -> bool {
+    /// What a command would find. It is refused only because of these keys of its own.
+    pub fn run<'a>(&mut self, words: &Words, keys: impl IntoIterator<Item = &'a Bytes>) -> Finding {
         let wanted = match words.spec().group {
             "sorted-set" => "zset",
             group => group,
@@ -36,9 +47,11 @@ impl<R: Rows> Rehearsal<'_, R> {
             _ => true,
         };
         match self.finds(words) {
-            Ok(finds) => finds,
+            Ok(true) => Finding::End,
+            Ok(false) => Finding::Nothing,
+            Err(_) if words.gives_up() || keys.into_iter().any(is_of_its_kind) => Finding::End,
             // A key of another type is none at all for those who wait for this one.
-            Err(_) => words.gives_up() || keys.into_iter().any(is_of_its_kind),
+            Err(_) => Finding::NothingThere,
         }
     }
 

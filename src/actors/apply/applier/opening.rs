@@ -47,6 +47,7 @@ impl<S: ApplySink> Applier<S> {
                 dirty: true,
                 news: true,
                 holdings: None,
+                served: Vec::new(),
                 waiting: Waiting::default(),
                 led: None,
             };

@@ -8,7 +8,7 @@ use super::Applier;
 use crate::actors::apply::command::{ApplySink, Failure};
 use crate::actors::group::event::ConfirmedRead;
 use crate::ids::GroupId;
-use crate::kv::{Command, Reply, Words};
+use crate::kv::{Command, Finding, Reply, Words};
 use crate::net::message::{Answer, Outcome, Refusal, Work};
 use bytes::Bytes;
 
@@ -39,7 +39,7 @@ impl<S: ApplySink> Applier<S> {
         };
         words.sources().for_each(|key| machine.listen(key, true));
         hosted.waiting.keep(name, words.clone(), &wait, self.now);
-        if machine.rehearse(&self.overlay).ends(words, words.sources()) {
+        if machine.rehearse(&self.overlay).run(words, words.sources()) == Finding::End {
             // Whether it is for this one is seen in turn.
             hosted.waiting.stir(words.sources().cloned());
             self.with_news.insert(group);
@@ -68,8 +68,8 @@ impl<S: ApplySink> Applier<S> {
         let Some(machine) = hosted.machine.as_mut().and_then(Machine::keys_mut) else { return };
         hosted.waiting.stir(machine.take_rung());
         let mut rehearsal = machine.rehearse(&self.overlay);
-        let mut ends = |words: &Words, key: Option<&Bytes>| rehearsal.ends(words, key);
-        let (called, calls) = hosted.waiting.called(&mut ends, self.sink.clock());
+        let mut rehearse = |words: &Words, key: Option<&Bytes>| rehearsal.run(words, key);
+        let (called, calls) = hosted.waiting.called(&mut rehearse, self.sink.clock());
         if !calls.is_empty() {
             self.sink.called(group, calls);
         }

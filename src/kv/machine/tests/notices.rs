@@ -57,7 +57,10 @@ fn writes_that_change_something_are_changes_and_reads_are_counted() {
         replica.run(command);
     }
     let waiting = Words::of_line("XREAD BLOCK 0 STREAMS none 0");
-    assert!(!replica.machine.rehearse(&replica.rows).ends(&waiting, None));
+    assert_eq!(
+        replica.machine.rehearse(&replica.rows).run(&waiting, None),
+        crate::kv::Finding::Nothing
+    );
     let Notices { changed, all_changed, hits, misses, .. } = replica.machine.take_notices();
     assert_eq!((changed, all_changed, hits, misses), (vec![b("a"), b("s")], false, 2, 1));
     replica.run(Command::Flush);
