@@ -156,7 +156,16 @@ impl Peers {
         self.send(peer, Lane::Control, message)
     }
 
-    /// The same for several peers, encoded once. Answers those who do not get it.
+    /// The same by [`PeerHandle::send_spare`].
+    pub(crate) fn control_spare(
+        &self,
+        peer: NodeId,
+        message: &PeerMessage,
+    ) -> Result<(), SendError> {
+        self.handle(peer)?.send_spare(Lane::Control, codec::encode(message))
+    }
+
+    /// Queues a message for several peers, encoded once. Answers those who do not get it.
     pub fn control_each(&self, mut peers: Vec<NodeId>, message: &PeerMessage) -> Vec<NodeId> {
         if !peers.is_empty() {
             let frame = Bytes::from(codec::encode(message));

@@ -354,20 +354,26 @@ impl Shared {
     }
 
     fn deliver_frame(&self, node: NodeId, answers: Vec<Answer>) {
-        let count = answers.len() as u64;
+        let count = answers.len();
         let message = PeerMessage::Answers(answers);
-        let sent = match self.peers.control(node, &message) {
-            Err(SendError::TooLong) => {
-                // Only a single answer can be too long, and it would be the same the next time.
-                let PeerMessage::Answers(mut answers) = message else { return };
+        let Err(error) = self.peers.control(node, &message) else { return };
+        let PeerMessage::Answers(mut answers) = message else { return };
+        let saved = match error {
+            // Only a single answer can be too long, and it would be the same the next time.
+            SendError::TooLong => {
                 answers.iter_mut().for_each(shorten);
-                self.peers.control(node, &PeerMessage::Answers(answers))
+                self.peers.control(node, &PeerMessage::Answers(answers)).map(|()| count)
             }
-            sent => sent,
+            // Who waits for something to take would sleep on for a minute.
+            SendError::Full if answers.iter().any(|it| it.unit.sequel().is_some()) => {
+                answers.retain(|it| it.unit.sequel().is_some());
+                let count = answers.len();
+                self.peers.control_spare(node, &PeerMessage::Answers(answers)).map(|()| count)
+            }
+            _ => Err(error),
         };
-        if sent.is_err() {
-            self.requests.answers_lost.fetch_add(count, Ordering::Relaxed);
-        }
+        let lost = count - saved.unwrap_or(0);
+        self.requests.answers_lost.fetch_add(lost as u64, Ordering::Relaxed);
     }
 
     /// Sends answers to many askers, one batch per asker.

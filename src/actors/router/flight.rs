@@ -142,6 +142,11 @@ impl Flight {
         self.redirects > 0 && matches!(self.place, Place::Waiting(_))
     }
 
+    /// Whether its answer is to come over the connection to this peer.
+    fn was_sent_to(&self, peer: NodeId) -> bool {
+        matches!(self.place, Place::Sent(Destination::Peer(to) | Destination::Through(to), _) if to == peer)
+    }
+
     /// Whether it was taken so long ago.
     fn has_waited(&self, millis: u64, now: MonoMillis) -> bool {
         let timeout = timeout_millis() + extra_millis(&self.work, self.bytes);
@@ -265,15 +270,9 @@ impl Router {
     pub fn disconnected(&self, peer: NodeId) {
         self.guarded("a lost connection", |inner| {
             let now = inner.shared.mono();
-            inner.rouse(|flight| flight.asked == Some(peer));
-            for flight in inner.flights.values_mut() {
-                let asked = match flight.place {
-                    Place::Sent(Destination::Peer(to) | Destination::Through(to), _) => Some(to),
-                    _ => None,
-                };
-                if asked == Some(peer) {
-                    flight.place = Place::Waiting(now);
-                }
+            inner.rouse(|flight| flight.was_sent_to(peer));
+            for flight in inner.flights.values_mut().filter(|flight| flight.was_sent_to(peer)) {
+                flight.place = Place::Waiting(now);
             }
         });
         self.schedule_sweep();

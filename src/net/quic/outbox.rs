@@ -131,14 +131,27 @@ impl Outbox {
 
     /// Queues a frame, or says at once why not.
     pub(crate) fn push(&self, frame: Bytes) -> Result<(), SendError> {
-        if frame.len() > self.limits.frame_bytes {
+        self.push_within(frame, self.limits)
+    }
+
+    /// The same for a small one that nobody would ask for again: it finds room where the others do not.
+    pub(crate) fn push_spare(&self, frame: Bytes) -> Result<(), SendError> {
+        let OutboxLimits { frames, bytes, frame_bytes } = self.limits;
+        self.push_within(
+            frame,
+            OutboxLimits { frames: 2 * frames, bytes: bytes + bytes / 16, frame_bytes },
+        )
+    }
+
+    fn push_within(&self, frame: Bytes, limits: OutboxLimits) -> Result<(), SendError> {
+        if frame.len() > limits.frame_bytes {
             return Err(SendError::TooLong);
         }
         let mut state = self.state();
         if state.phase != Phase::Open {
             return Err(SendError::NotConnected);
         }
-        if state.frames >= self.limits.frames || state.bytes + frame.len() > self.limits.bytes {
+        if state.frames >= limits.frames || state.bytes + frame.len() > limits.bytes {
             return Err(SendError::Full);
         }
         state.frames += 1;
@@ -213,6 +226,15 @@ mod tests {
 
     fn frame(bytes: usize) -> Bytes {
         Bytes::from(vec![1; bytes])
+    }
+
+    #[test]
+    fn a_full_one_has_some_room_to_spare() {
+        let outbox = Outbox::new(LIMITS);
+        outbox.open();
+        [80, 10, 10].into_iter().for_each(|bytes| outbox.push(frame(bytes)).unwrap());
+        let taken = [7, 2, 2, 2, 0].map(|bytes| outbox.push_spare(frame(bytes)).is_ok());
+        assert_eq!(taken, [false, true, true, true, false]);
     }
 
     #[tokio::test]

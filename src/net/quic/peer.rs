@@ -117,6 +117,16 @@ impl PeerHandle {
         outcome
     }
 
+    /// The same for a small frame that must not be lost at a full lane: there is some room to spare for those.
+    ///
+    /// # Errors
+    /// See [`PeerHandle::send`].
+    pub fn send_spare(&self, lane: Lane, frame: impl Into<Bytes>) -> Result<(), SendError> {
+        let outcome = self.queues.lanes[lane.index()].push_spare(frame.into());
+        self.count(lane, outcome);
+        outcome
+    }
+
     /// Queues a frame as soon as the lane has room for it: for the bulk lane.
     ///
     /// # Errors

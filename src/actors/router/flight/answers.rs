@@ -8,8 +8,8 @@ use crate::time::MonoMillis;
 
 impl Inner {
     pub(super) fn answered(&mut self, answer: Answer, now: MonoMillis) {
-        self.tried_way(&answer);
         self.rouse_one(answer.unit);
+        self.tried_way(&answer);
         let Some(flight) = self.flights.get_mut(&answer.unit) else {
             return; // A second answer, or one that came after the deadline.
         };

@@ -2,7 +2,7 @@
 //! thousands of them, and nothing is to be done for most: they lie apart from the flights, which are looked
 //! through all the time.
 
-use super::{Flight, Inner, Place, Router, Target};
+use super::{Destination, Flight, Inner, Place, Router, Target, timeout_millis};
 use crate::actors::beat;
 use crate::actors::router::Mode;
 use crate::actors::router::gather::Sink;
@@ -60,7 +60,7 @@ impl Router {
                 looks.tick().await;
                 router.guarded("those that rest", Inner::look_at_resting);
                 router.schedule_sweep();
-                if router.0.borrow().resting.is_empty() {
+                if !router.0.borrow().has_waiting() {
                     break;
                 }
             }
@@ -117,6 +117,12 @@ impl Inner {
         }
     }
 
+    /// Whether any rests, or will when it has been sent again.
+    fn has_waiting(&self) -> bool {
+        !self.resting.is_empty()
+            || self.flights.values().any(|it| matches!(it.work, Work::Await(_)))
+    }
+
     /// Something has happened to this one.
     pub(super) fn rouse_one(&mut self, id: UnitId) {
         if let Some(flight) = self.resting.remove(&id) {
@@ -134,7 +140,8 @@ impl Inner {
         let now = self.shared.mono();
         let misplaced = self.resting.iter().filter(|(_, flight)| {
             let leader = self.group(flight.target).and_then(|group| self.leader(group));
-            now >= flight.deadline || leader.is_some() && leader != flight.asked
+            let is_forgotten = matches!(flight.place, Place::Sent(Destination::Through(_), at) if now.since(at) > timeout_millis());
+            now >= flight.deadline || is_forgotten || leader.is_some() && leader != flight.asked
         });
         for id in misplaced.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.rouse_one(id);

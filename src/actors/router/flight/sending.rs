@@ -96,7 +96,11 @@ impl Inner {
         }
         (flight.place, flight.observer) = (Place::Sent(destination, now), observer);
         flight.asked = asked;
-        let unit = Unit { id, group, work: flight.work.clone() };
+        let mut unit = Unit { id, group, work: flight.work.clone() };
+        if let (Work::Await(wait), Destination::Through(_)) = (&mut unit.work, destination) {
+            // The node in between remembers who asked for as long as a request may take.
+            wait.millis = wait.millis.min(super::timeout_millis() / 2);
+        }
         self.outgoing.entry(destination).or_default().push(unit);
     }
 

@@ -106,13 +106,14 @@ impl Inner {
             {
                 promise.hold_up();
             }
+            let is_overdue =
+                |at| now.since(at) > ANSWER_MILLIS + extra_millis(&flight.work, flight.bytes);
             match flight.place {
                 Place::Waiting(at) if now >= at || self.has_new_leader(*id) => due.push(*id),
                 Place::Sent(Destination::Peer(node), at) => {
                     let leader = self.answerer(flight.target);
                     let moved = leader.is_some_and(|leader| leader != node) && now.since(at) > 100;
-                    let late =
-                        now.since(at) > ANSWER_MILLIS + extra_millis(&flight.work, flight.bytes);
+                    let late = is_overdue(at);
                     if late {
                         self.asked_in_vain(*id, None);
                     }
@@ -120,7 +121,7 @@ impl Inner {
                         due.push(*id);
                     }
                 }
-                Place::Sent(Destination::Through(node), at) if now.since(at) > ANSWER_MILLIS => {
+                Place::Sent(Destination::Through(node), at) if is_overdue(at) => {
                     if let Some(group) = self.group(flight.target) {
                         self.shared.finding.ways.tried(group, node, false);
                     }

@@ -313,3 +313,25 @@ fn on_a_full_disk_a_pipeline_goes_on_without_what_grows() {
         assert_eq!(ticket.await[0].outcome, Outcome::Done(vec![full(), Reply::Integer(1), full()]));
     });
 }
+
+#[test]
+fn who_waits_is_looked_after_between_two_leaders_and_sent_again_when_its_way_is_gone() {
+    actix_rt::System::new().block_on(async {
+        let router = router();
+        let command = Command::Words(crate::kv::Words::of_line("BLPOP k 0"));
+        let rest = router.wait_for(command, UnixMillis(0), u64::MAX, Mode::Cluster);
+        tokio::time::sleep(std::time::Duration::from_millis(1_200)).await;
+        assert!(router.0.borrow().resting.is_empty() && router.0.borrow().is_looking);
+
+        let unit = rest.sequel().prelude();
+        {
+            let mut inner = router.0.borrow_mut();
+            let place = Place::Sent(Destination::Through(NodeId(3)), inner.shared.mono());
+            let flight = inner.flights.get_mut(&unit).unwrap();
+            (flight.place, flight.asked) = (place, Some(NodeId(2)));
+            inner.rest(&[unit]);
+        }
+        router.disconnected(NodeId(3));
+        assert!(matches!(router.0.borrow().flights[&unit].place, Place::Waiting(_)));
+    });
+}
