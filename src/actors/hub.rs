@@ -21,6 +21,8 @@ type Topics = BTreeMap<(Topic, Bytes), BTreeMap<u64, Arc<Ear>>>;
 #[derive(Debug)]
 pub(crate) struct Hub {
     topics: RwLock<Topics>,
+    /// How many there are of each kind.
+    counts: [AtomicUsize; 3],
     /// Bytes of messages that are not taken yet, and how many there may be.
     kept: Arc<AtomicUsize>,
     kept_max: usize,
@@ -38,6 +40,7 @@ impl Hub {
     pub(crate) fn new(kept_max: usize) -> Self {
         Self {
             topics: RwLock::default(),
+            counts: Default::default(),
             kept: Arc::default(),
             kept_max,
             last: AtomicU64::default(),
@@ -63,7 +66,10 @@ impl Hub {
 
     /// Somebody begins to listen.
     pub(crate) fn listen(&self, ear: &Arc<Ear>, topic: Topic, name: &Bytes) {
-        self.topics_mut().entry((topic, name.clone())).or_default().insert(ear.id, ear.clone());
+        let mut topics = self.topics_mut();
+        let ears = topics.entry((topic, name.clone())).or_default();
+        self.counts[topic as usize].fetch_add(ears.is_empty().into(), Relaxed);
+        ears.insert(ear.id, ear.clone());
     }
 
     /// And listens no more.
@@ -73,6 +79,7 @@ impl Hub {
             ears.remove(&ear.id);
             if ears.is_empty() {
                 topics.remove(&topic);
+                self.counts[topic.0 as usize].fetch_sub(1, Relaxed);
             }
         }
     }
@@ -136,8 +143,7 @@ impl Hub {
 
     /// How many channels or patterns are listened to here.
     pub(crate) fn count(&self, kind: Topic) -> usize {
-        let topics = self.topics.read().unwrap_or_else(PoisonError::into_inner);
-        topics.keys().filter(|(other, _)| *other == kind).count()
+        self.counts[kind as usize].load(Relaxed)
     }
 
     /// A peer has answered.
@@ -193,6 +199,11 @@ mod tests {
         }
         assert!(one.next().is_none() && other.next().is_none());
         hub.leave(&one, Topic::Channel, &Bytes::from_static(b"news"));
+        hub.listen(&other, Topic::Pattern, &Bytes::from_static(b"n*"));
+        assert_eq!(
+            [Topic::Channel, Topic::Pattern, Topic::Sharded].map(|it| hub.count(it)),
+            [0, 1, 1]
+        );
         let names = |is_sharded| hub.answer(&Question::Channels { pattern: None, is_sharded });
         assert_eq!(names(false), Tally::Names(Vec::new()));
         assert_eq!(names(true), Tally::Names(vec![Bytes::from_static(b"news")]));

@@ -8,6 +8,7 @@ mod about;
 mod acl;
 mod ahead;
 mod audit;
+mod awaited;
 mod caller;
 mod census;
 mod chores;

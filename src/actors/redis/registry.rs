@@ -2,6 +2,7 @@
 
 use super::about::About;
 use super::ahead::AheadRoom;
+use super::awaited::Awaited;
 use super::census::Newest;
 use super::denials::Denials;
 use super::following::Following;
@@ -59,8 +60,7 @@ pub(crate) struct Registry {
     pub(super) impatient: AtomicUsize,
     /// Resident bytes before the first connection came.
     pub(super) startup_bytes: u64,
-    /// The keys at which they do, whether they end with them, and how many of them there are.
-    awaited: Mutex<BTreeMap<(bool, Bytes), usize>>,
+    awaited: Mutex<Awaited>,
     /// The keys that each of the two ports speaks for, for INFO.
     census: [Newest; 2],
 }
@@ -132,7 +132,8 @@ pub(super) enum Unblocked {
 pub(super) struct Blocked<'a> {
     entry: &'a Entry,
     registry: &'a Registry,
-    keys: Vec<(bool, Bytes)>,
+    keys: Vec<Bytes>,
+    gives_up: bool,
     is_impatient: bool,
 }
 
@@ -153,15 +154,7 @@ impl Drop for Blocked<'_> {
         self.entry.is_blocked.store(false, Relaxed);
         self.registry.blocked.fetch_sub(1, Relaxed);
         self.registry.impatient.fetch_sub(self.is_impatient.into(), Relaxed);
-        let mut awaited = self.registry.awaited();
-        for key in &self.keys {
-            if let Some(count) = awaited.get_mut(key) {
-                *count -= 1;
-                if *count == 0 {
-                    awaited.remove(key);
-                }
-            }
-        }
+        self.registry.awaited().leave(&self.keys, self.gives_up);
     }
 }
 
@@ -253,16 +246,14 @@ impl Registry {
         self.connections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn awaited(&self) -> MutexGuard<'_, BTreeMap<(bool, Bytes), usize>> {
+    fn awaited(&self) -> MutexGuard<'_, Awaited> {
         self.awaited.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// At how many keys somebody waits for something to take; and at how many by a command that ends when the key
     /// goes.
     pub(super) fn awaited_keys(&self) -> (usize, usize) {
-        let awaited = self.awaited();
-        let keys: BTreeSet<_> = awaited.keys().map(|(_, key)| key).collect();
-        (keys.len(), awaited.keys().filter(|(ends, _)| *ends).count())
+        self.awaited().counts()
     }
 
     /// The connection has ended.
@@ -421,10 +412,9 @@ impl Entry {
         registry.blocked.fetch_add(1, Relaxed);
         let is_impatient = words.patience().is_some_and(|millis| millis > 0);
         registry.impatient.fetch_add(is_impatient.into(), Relaxed);
-        let keys: Vec<_> = words.sources().map(|key| (words.gives_up(), key.clone())).collect();
-        let mut awaited = registry.awaited();
-        keys.iter().for_each(|key| *awaited.entry(key.clone()).or_default() += 1);
-        Blocked { entry: self, registry, keys, is_impatient }
+        let (keys, gives_up) = (Vec::from_iter(words.sources().cloned()), words.gives_up());
+        registry.awaited().join(&keys, gives_up);
+        Blocked { entry: self, registry, keys, gives_up, is_impatient }
     }
 
     /// Resolves when it shall wait no more.
