@@ -103,6 +103,60 @@ fn a_listener_that_stays_behind_is_heard() {
 }
 
 #[test]
+fn a_pong_comes_behind_all_that_was_published_before_its_ping() {
+    /// Of 100 KB each: more than sockets hold.
+    const BEHIND: usize = 200;
+    let cluster = Cluster::shared();
+    let (mut listener, mut publisher) = (cluster.client(1), cluster.client(1));
+    listener.line("SUBSCRIBE behind");
+    let payload = "x".repeat(100_000);
+    for _ in 0..BEHIND {
+        assert_eq!(publisher.command(&["PUBLISH", "behind", &payload]), Reply::Integer(1));
+    }
+    listener.send(b"PING\r\n").expect("it listens");
+    let is_message = |_: &usize| next(&mut listener)[0].contains("message");
+    assert_eq!((0..=BEHIND).take_while(is_message).count(), BEHIND);
+}
+
+#[test]
+fn each_of_many_messages_of_a_transaction_has_its_place_and_its_count() {
+    const MESSAGES: usize = 3_000;
+    let cluster = Cluster::shared();
+    let (mut listener, mut publisher) = (cluster.client(1), cluster.client(1));
+    listener.line("SUBSCRIBE queued");
+    let line = |number| match number % 1_500 {
+        7 => ("CLIENT GETNAME\r\n".to_owned(), Reply::Nil),
+        9 => ("PUBLISH unheard x\r\n".to_owned(), Reply::Integer(0)),
+        _ => (format!("PUBLISH queued {number}\r\n"), Reply::Integer(1)),
+    };
+    let (lines, replies): (String, Vec<_>) = (0..MESSAGES).map(line).unzip();
+    publisher.send(format!("MULTI\r\n{lines}").as_bytes()).expect("it listens");
+    (0..=MESSAGES).for_each(|_| _ = talk::next(&mut publisher));
+    assert_eq!(publisher.line("EXEC").items(), replies);
+    for number in (0..MESSAGES).filter(|number| replies[*number] == Reply::Integer(1)) {
+        assert_eq!(next(&mut listener)[2], format!("\"{number}\""));
+    }
+}
+
+#[test]
+fn a_transaction_that_is_carried_out_is_heard_of_though_its_client_has_gone() {
+    let cluster = Cluster::start_plain(gate::half());
+    // Another node would not know the outcome, should it take seconds.
+    let leader = cluster.wait_until_settled().group(1).leader.expect("it has one");
+    let (mut listener, mut publisher) = (cluster.client(1), cluster.client(leader));
+    listener.line("SUBSCRIBE c");
+    for line in ["MULTI", "SET k v", "PUBLISH c written"] {
+        publisher.line(line);
+    }
+    (0..6).for_each(|_| _ = publisher.command(&["EVAL", "for _ = 1, 15e6 do end", "0"]));
+    publisher.send(b"EXEC\r\n").expect("it listens");
+    std::thread::sleep(std::time::Duration::from_millis(150));
+    drop(publisher);
+    assert!(is(&next(&mut listener), &["message", "c", "written"]));
+    says(&mut cluster.client(1), "GET k", "v");
+}
+
+#[test]
 fn messages_keep_their_place_among_replies() {
     let cluster = Cluster::shared();
     let mut client = cluster.client(2);

@@ -7,6 +7,7 @@ use crate::cluster::Cluster;
 use crate::nodes::NODES;
 use crate::reply::Reply;
 use crate::resp::{Client, request};
+use crate::status::Group;
 use crate::talk::eventually;
 use crate::{gate, moves};
 
@@ -40,6 +41,25 @@ fn the_plain_port_splits_many_keys() {
     assert_eq!(client.command(&with("TOUCH")), Reply::Integer(300));
     assert_eq!(client.command(&with("DEL")), Reply::Integer(300));
     assert_eq!(client.command(&with("UNLINK")), Reply::Integer(0));
+}
+
+#[test]
+fn transactions_of_a_pipeline_share_their_commits() {
+    const TRANSACTIONS: usize = 100;
+    let cluster = Cluster::start_plain(gate::half());
+    let mut client = cluster.client(1);
+    let commits = || cluster.status().data_groups().map(Group::commit).sum::<u64>();
+    assert!(client.line("SET a 0").is_ok());
+    let before = commits();
+    let one = "MULTI\r\nMSET a 1 b 2\r\nECHO x\r\nDEL a b c\r\nINCR n\r\nEXEC\r\n";
+    client.send(one.repeat(TRANSACTIONS).as_bytes()).expect("it is taken");
+    for number in 1..=TRANSACTIONS as i64 {
+        let [.., exec] = [(); 6].map(|()| client.read().expect("a reply"));
+        let rest = [Reply::Bulk(b"x".to_vec()), Reply::Integer(2), Reply::Integer(number)];
+        assert!(exec.items()[0].is_ok() && exec.items()[1..] == rest, "{exec}");
+    }
+    let entries = commits() - before;
+    assert!(entries < 20, "{entries} entries");
 }
 
 /// Together they have more parts than a group keeps replies for one session.

@@ -17,7 +17,7 @@ use super::caller::Caller;
 use super::held::Held;
 use super::output::Output;
 use super::silence::Silence;
-use super::transaction::Transaction;
+use super::transaction::{Form, Transaction};
 use super::turn::{Few, Turn};
 use super::values::ValueSize;
 use super::{cluster, together};
@@ -83,6 +83,7 @@ struct Pending {
     is_queued: bool,
     /// Of EXEC: the commands of its transaction.
     within: Vec<(Resolved, Vec<Bytes>)>,
+    form: Form,
     request: Request,
 }
 
@@ -418,10 +419,11 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> std::io::Result<Reply> {
         self.flush(batch, output).await?;
-        self.alone(batch.start, command, output).await
+        let reply = self.alone(batch.start, command, output).await?;
+        output.end_if_given_up().await.map(|()| reply)
     }
 
-    /// The reply to a command that goes alone.
+    /// The reply to a command that goes alone. Its client may have [given up](Output::end_if_given_up) meanwhile.
     async fn alone<S: AsyncRead + AsyncWrite + Unpin>(
         &mut self,
         start: Instant,
@@ -431,7 +433,6 @@ impl Connection {
         let mut alone = Batch::new(start, &self.value_size, 1);
         self.data(&mut alone, command, output).await?;
         let replies = self.finish(&mut alone.turn, 0, output.given_up()).await;
-        output.end_if_given_up().await?;
         Ok(replies.into_iter().next().unwrap_or(Reply::Nil))
     }
 

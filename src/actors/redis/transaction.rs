@@ -24,6 +24,8 @@ pub(super) struct Transaction {
     missed: BTreeSet<Bytes>,
     /// What was queued, from EXEC until it is taken to be counted.
     pub(super) executed: Vec<(Resolved, Vec<Bytes>)>,
+    /// That of an EXEC that has joined a turn, until it is taken along.
+    pub(super) form: Form,
 }
 
 #[derive(Default)]
@@ -65,8 +67,12 @@ pub(super) enum Later {
 /// What EXEC does.
 pub(super) struct Exec {
     pub(super) command: Command,
-    shapes: Option<Vec<Shape>>,
+    pub(super) form: Form,
 }
+
+/// How the group's reply to a transaction becomes the client's; none if it is that already.
+#[derive(Default)]
+pub(super) struct Form(Option<Box<[Shape]>>);
 
 impl Transaction {
     /// Whether commands are queued.
@@ -210,7 +216,7 @@ impl Transaction {
         }
         let is_plain = shapes.iter().all(|shape| matches!(shape, Shape::One));
         let command = Command::Together { watched, commands };
-        Ok(Exec { command, shapes: (!is_plain).then_some(shapes) })
+        Ok(Exec { command, form: Form((!is_plain).then(|| shapes.into())) })
     }
 }
 
@@ -285,20 +291,17 @@ impl Queue {
 }
 
 impl Exec {
-    /// Whether the group's reply is the client's.
-    pub(super) fn is_plain(&self) -> bool {
-        self.shapes.is_none()
-    }
-
     /// Whether a group has anything to do with it: PUBLISH alone works at any node.
     pub(super) fn needs_group(&self) -> bool {
         !matches!(&self.command, Command::Together { watched, commands }
             if watched.is_empty() && commands.is_empty())
     }
+}
 
+impl Form {
     /// What follows when it is done.
     pub(super) fn later(&self) -> Vec<Later> {
-        let later = self.shapes.iter().flatten().filter_map(|shape| match shape {
+        let later = self.0.iter().flatten().filter_map(|shape| match shape {
             Shape::Later(later) => Some(later.clone()),
             _ => None,
         });
@@ -307,8 +310,8 @@ impl Exec {
 
     /// The client's reply, with the replies to what followed.
     pub(super) fn answer(self, reply: Reply, later: Vec<Reply>) -> Reply {
-        match (self.shapes, reply) {
-            (Some(shapes), Reply::Array(replies)) => assembled(shapes, replies, later),
+        match (self.0, reply) {
+            (Some(shapes), Reply::Array(replies)) => assembled(shapes.into(), replies, later),
             (_, reply) => reply,
         }
     }

@@ -7,26 +7,37 @@ use crate::kv::{Command, Reply};
 const VALUES_BYTES_TARGET: usize = 32 * 1024 * 1024;
 
 /// How large a connection's values are, about: judged by those it got lately, and forgotten slowly.
-pub(super) struct ValueSize(usize);
+pub(super) struct ValueSize {
+    seen: usize,
+    /// What they may have although it has got none so large.
+    guess: usize,
+}
 
 impl ValueSize {
     /// Of a connection that has asked for none yet: as large as may be.
     pub(super) fn unknown(value_bytes_max: usize) -> Self {
-        Self(value_bytes_max)
+        Self { seen: 0, guess: value_bytes_max }
     }
 
-    /// The largest value of a turn.
-    pub(super) fn seen(&mut self, largest: usize) {
-        self.0 = largest.max(self.0 - self.0.div_ceil(8));
+    /// The largest value of a turn, and the largest that is likely on this node. Down to that the guess falls
+    /// quickly, or the first pipeline of a connection would take dozens of turns.
+    pub(super) fn seen(&mut self, largest: usize, likely: usize) {
+        let faded = |bytes: usize| bytes - bytes.div_ceil(8);
+        self.seen = largest.max(faded(self.seen));
+        self.guess = likely.clamp(self.guess / 8, faded(self.guess));
+    }
+
+    fn bytes(&self) -> usize {
+        self.seen.max(self.guess)
     }
 
     /// Bytes of so many of them, if none is larger than this.
     pub(super) fn of(&self, values: usize, largest: usize) -> usize {
-        self.0.min(largest).saturating_mul(values)
+        self.bytes().min(largest).saturating_mul(values)
     }
 
     pub(super) fn per_turn(&self) -> usize {
-        (VALUES_BYTES_TARGET / self.0.max(1)).max(1)
+        (VALUES_BYTES_TARGET / self.bytes().max(1)).max(1)
     }
 }
 

@@ -11,7 +11,7 @@ use crate::kv::parse::{
     ConnectionCommand, Parsed, Resolved, ServerCommand, parse_at_port, resolve,
 };
 use crate::kv::spec::Name;
-use crate::kv::{Command, Reply, ReplyError};
+use crate::kv::{Command, News, Reply, ReplyError};
 use crate::net::resp::Request;
 use crate::net::turnstile;
 use bytes::Bytes;
@@ -81,6 +81,7 @@ impl Connection {
                 is_rejected,
                 is_queued,
                 within,
+                form: std::mem::take(&mut self.transaction.form),
                 request,
             });
             if self.closing || self.caller.entry.is_killed() {
@@ -92,6 +93,16 @@ impl Connection {
             about.queued = self.transaction.is_open().then(|| self.transaction.queued().len());
         });
         self.flush(&mut batch, output).await
+    }
+
+    /// Sends a message on its way, behind those of these rounds.
+    pub(super) async fn publish(&self, news: News, rounds: &mut Vec<Round>) {
+        rounds.push(Round::publish(&self.shared, news).await);
+        // Also after a few: there may be many publishers.
+        let is_due = rounds.len().is_multiple_of(turnstile::MESSAGES_MAX) || turnstile::has_line();
+        if is_due && self.shared.hub.untaken_bytes() > turnstile::BEHIND_BYTES {
+            turnstile::pass().await;
+        }
     }
 
     /// Gives a command its place in the batch; whether its client is to get what stands there.
@@ -109,6 +120,11 @@ impl Connection {
             self.audit(found);
         }
         let is_ping = found.is_some_and(|found| found.command.id == Name::Ping);
+        // Clients send it to know that they have heard all messages. A monitor hears of its PING behind the reply.
+        if is_ping && !self.is_monitor && self.caller.entry.ear.waiting() != Some(0) {
+            self.flush(batch, output).await?;
+            Box::pin(self.bring_news(output)).await?;
+        }
         match parsed {
             Ok(Parsed::Data(Command::Words(words))) if words.patience().is_some() => {
                 self.caller.entry.set_last(found, self.caller.version);
@@ -130,16 +146,7 @@ impl Connection {
             Ok(Parsed::Answer(reply)) => batch.turn.ready(reply),
             Ok(Parsed::Across(..)) => unreachable!("it has been placed"),
             Err(error) => batch.turn.ready(error.into()),
-            Ok(Parsed::Publish(news)) => {
-                let shared = self.caller.router.shared();
-                batch.rounds.push(Box::pin(Round::publish(&shared, news)).await);
-                // Also after a few: there may be many publishers.
-                let is_due = batch.rounds.len().is_multiple_of(turnstile::MESSAGES_MAX)
-                    || turnstile::has_line();
-                if is_due && shared.hub.untaken_bytes() > turnstile::BEHIND_BYTES {
-                    Box::pin(turnstile::pass()).await;
-                }
-            }
+            Ok(Parsed::Publish(news)) => Box::pin(self.publish(news, &mut batch.rounds)).await,
             Ok(Parsed::Connection(ConnectionCommand::Listen(topic, names))) => {
                 self.flush(batch, output).await?;
                 let confirmations = self.listen(topic, names);

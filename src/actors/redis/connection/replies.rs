@@ -45,9 +45,12 @@ impl Connection {
         let is_alone = batch.pending.len() == 1;
         // The reads behind one that is repeated must not see less than it.
         let mut is_behind = false;
-        for (place, (mut reply, pending)) in
+        for (place, (mut reply, mut pending)) in
             replies.into_iter().zip(batch.pending.drain(..)).enumerate()
         {
+            if pending.is(Name::Exec) {
+                reply = std::mem::take(&mut pending.form).answer(reply, Vec::new());
+            }
             let (arguments, database) = (&pending.request.arguments, pending.database);
             let is_stale = is_behind && !reply.is_too_large() && batch.turn.may_repeat(place);
             is_behind |= reply.is_too_large();
@@ -103,8 +106,9 @@ impl Connection {
             }
         }
         if asked {
-            self.value_size.seen(largest);
-            self.caller.port.registry.sizes.seen(largest);
+            let sizes = &self.caller.port.registry.sizes;
+            sizes.seen(largest);
+            self.value_size.seen(largest, sizes.likely());
         }
         if self.answers.is_holding() || batch.start - batch.arrived > SILENT_MAX {
             output.write().await?;

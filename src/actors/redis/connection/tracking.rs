@@ -184,6 +184,7 @@ impl Connection {
         }
         let traced = Command::Traced(Box::new(script));
         let (reply, trace) = Trace::split(self.alone(batch.start, traced, output).await?);
+        output.end_if_given_up().await?;
         let trace = trace.unwrap_or(Trace { unread: BTreeSet::new(), unchanged: keys });
         self.shared.trackers.has_not_written(id, spared.intersection(&trace.unchanged));
         self.shared.trackers.has_not_read(id, noted.intersection(&trace.unread));

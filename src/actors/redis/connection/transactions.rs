@@ -4,10 +4,10 @@ use super::{Batch, Connection};
 use crate::actors::redis::output::Output;
 use crate::actors::redis::server;
 use crate::actors::redis::transaction::Later;
-use crate::actors::rounds::Round;
 use crate::actors::router::Mode;
 use crate::kv::parse::{ConnectionCommand, Parsed};
 use crate::kv::{Command, Reply, ReplyError};
+use crate::limits;
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -49,41 +49,55 @@ impl Connection {
                 }
                 batch.turn.ready(reply);
             }
-            Ok(exec) if exec.is_plain() => self.data(batch, exec.command, output).await?,
+            // Nothing behind it depends on its outcome: it shares a commit with the rest of its pipeline.
+            Ok(exec) if database == self.database() && exec.form.later().is_empty() => {
+                self.data(batch, exec.command, output).await?;
+                self.transaction.form = exec.form;
+            }
             Ok(exec) => {
+                Box::pin(self.flush(batch, output)).await?;
                 let reply = if exec.needs_group() {
-                    Box::pin(self.ask(batch, exec.command.clone(), output)).await?
+                    Box::pin(self.alone(batch.start, exec.command, output)).await?
                 } else {
-                    Box::pin(self.flush(batch, output)).await?;
                     Reply::Array(Vec::new())
                 };
                 let mut later = Vec::new();
                 if let Reply::Array(_) = reply {
                     self.use_database(database);
-                    for what in exec.later() {
-                        later.push(Box::pin(self.follow(what)).await);
-                    }
+                    later = Box::pin(self.follow(exec.form.later())).await;
                 }
-                batch.turn.ready(exec.answer(reply, later));
+                // Not before: what is written is told, whether its client is there or not.
+                output.end_if_given_up().await?;
+                batch.turn.ready(exec.form.answer(reply, later));
             }
         }
         Ok(())
     }
 
-    /// Carries out what a transaction asks for besides its keys.
-    async fn follow(&mut self, what: Later) -> Reply {
-        match what {
-            Later::News(news) => {
-                let shared = self.caller.router.shared();
-                Reply::Integer(Round::publish(&shared, news).await.count().await)
+    /// Carries out what a transaction asks for besides its keys. Messages in a row go round the nodes together.
+    async fn follow(&mut self, all: Vec<Later>) -> Vec<Reply> {
+        let (mut replies, mut rounds) = (Vec::with_capacity(all.len()), Vec::new());
+        let mut all = all.into_iter().peekable();
+        while let Some(what) = all.next() {
+            match what {
+                Later::News(news) => self.publish(news, &mut rounds).await,
+                Later::Server(command) => {
+                    replies.push(Box::pin(server::run(&self.caller, command)).await);
+                    self.follow_policy();
+                }
+                Later::Connection(command) => {
+                    replies.push(self.connection(command).await.unwrap_or(Reply::Nil));
+                }
             }
-            Later::Server(command) => {
-                let reply = Box::pin(server::run(&self.caller, command)).await;
-                self.follow_policy();
-                reply
+            if rounds.len() >= limits::PIPELINE_COMMANDS_MAX
+                || !matches!(all.peek(), Some(Later::News(_)))
+            {
+                for round in rounds.drain(..) {
+                    replies.push(Reply::Integer(round.count().await));
+                }
             }
-            Later::Connection(command) => self.connection(command).await.unwrap_or(Reply::Nil),
         }
+        replies
     }
 
     pub(super) async fn watch<S: AsyncRead + AsyncWrite + Unpin>(

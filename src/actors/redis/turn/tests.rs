@@ -88,12 +88,22 @@ fn the_values_of_one_turn_are_bounded_by_what_was_seen() {
     };
     let mut size = ValueSize::unknown(8 * MIB);
     assert_eq!(taken(&size), 4);
-    size.seen(100);
+    size.seen(100, usize::MAX);
     assert_eq!(taken(&size), 4);
     for _ in 0..50 {
-        size.seen(100);
+        size.seen(100, usize::MAX);
     }
     assert!(taken(&size) > 1_024);
-    size.seen(64 * MIB);
+    size.seen(64 * MIB, 100);
     assert_eq!(taken(&size), 1);
+    size.seen(100, 100);
+    assert_eq!(taken(&size), 1, "what it has got itself is forgotten slowly");
+    for (likely, turns) in [(100, [32, 256, 2_000]), (MIB, [32, 36, 41])] {
+        let mut size = ValueSize::unknown(8 * MIB);
+        let next = |()| {
+            size.seen(100, likely);
+            taken(&size)
+        };
+        assert_eq!([(); 3].map(next), turns, "where others have got {likely} bytes");
+    }
 }
