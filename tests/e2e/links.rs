@@ -103,7 +103,6 @@ fn with_one_broken_link_every_key_is_reached_through_every_node() {
         [1, 2].iter().all(|node| status.data_groups().any(|group| group.leader == Some(*node)))
     });
     let keys: Vec<String> = (0..16).map(|n| format!("link:{n}")).collect();
-    let queues = [2, 1].map(|node| cluster.key_led_by(node).expect("it leads a group"));
 
     link.broken.store(true, Relaxed);
     let mut clients = [1, 2].map(|node| cluster.client(node));
@@ -134,12 +133,13 @@ fn with_one_broken_link_every_key_is_reached_through_every_node() {
         assert!(asked.elapsed() < Duration::from_secs(1), "{:?}", asked.elapsed());
     }
     // Workers wait for longer than a request may take, while others go the same way.
+    let queues = ["jobs:1", "jobs:2"];
     let mut workers = [1, 2].map(|node| cluster.client(node));
-    for (worker, queue) in workers.iter_mut().zip(&queues) {
+    for (worker, queue) in workers.iter_mut().zip(queues) {
         worker.send(&request(&[b"BLPOP", queue.as_bytes(), b"0"])).expect("sent");
     }
     thread::sleep(eraft::limits::REQUEST_TIMEOUT + Duration::from_millis(500));
-    for ((client, worker), queue) in clients.iter_mut().zip(&mut workers).zip(&queues) {
+    for ((client, worker), queue) in clients.iter_mut().zip(&mut workers).zip(queues) {
         assert_eq!(client.command(&["RPUSH", queue, "job"]), Reply::Integer(1));
         assert_eq!(worker.read().expect("it is woken").items()[1].text(), "job");
     }

@@ -128,13 +128,16 @@ fn each_element_counts_when_a_key_is_restored() {
 /// The other limits are in `fitting`.
 #[test]
 fn a_transaction_removes_nothing_behind_what_was_too_much() {
-    let script = |step| parsed(&["EVAL", &format!("while true do redis.call({step}) end"), "0"]);
+    let script = |step| {
+        let text = format!("local m = ('x'):rep(1e6) for n = 1, 99 do redis.call({step}) end");
+        parsed(&["EVAL", &text, "0"])
+    };
     let (name, pattern) = ("a".repeat(10_000), format!("*[a]b{}", "c".repeat(2 << 20)));
     for (refused, why) in [
         (restore(1_080_000), "ERR the value is too large to be restored at once"),
         (parsed(&["SSCAN", "set", "0", "MATCH", &pattern]), "ERR the command takes too long"),
-        (script("'publish', 'c', ('x'):rep(1e6)"), "ERR the script publishes too much"),
-        (script("'copy', 'large', 'to', 'replace'"), "ERR the script and the commands sent with"),
+        (script("'publish', 'c', m"), "ERR the script publishes too much"),
+        (script("'copy', 'large', n"), "ERR the script and the commands sent with"),
     ] {
         let (mut replica, commands) = (replica(), vec![refused, del("large")]);
         replica.run_at(23, &parsed(&["SADD", "set", &name]));
