@@ -52,6 +52,17 @@ impl Raft {
         self.quiet = false;
     }
 
+    /// A candidate wakes this replica, and may be one that cannot reach the leader. If that slept on, this replica
+    /// would miss its heartbeats and replace it.
+    pub(super) fn wake_with_leader(&mut self, candidate: NodeId) {
+        self.wake();
+        if let RoleState::Follower(Some(leader)) = self.role
+            && leader != candidate
+        {
+            self.send(leader, MessageBody::Awake);
+        }
+    }
+
     /// The node of this follower's leader is gone, or the leader there leads no more, as whoever watches
     /// the nodes has found out: this replica counts time again, and stands for election in `after_ticks`
     /// unless it hears a leader before. Candidates that come earlier are not held up for the old leader's

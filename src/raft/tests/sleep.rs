@@ -73,6 +73,17 @@ fn who_missed_the_good_night_wakes_the_leader_and_is_calmed() {
 }
 
 #[test]
+fn a_follower_that_cannot_reach_the_leader_costs_it_no_lead() {
+    let mut cluster = asleep();
+    cluster.raft(2).leader_lost(1);
+    for _ in 0..500 {
+        cluster.tick();
+        cluster.settle_without(|message| message.from != n(3) && message.to != n(3));
+    }
+    assert_eq!((cluster.leader(), cluster.raft(3).term()), (Some(n(1)), Term(1)));
+}
+
+#[test]
 fn who_lacks_something_does_not_sleep_and_a_late_good_night_means_nothing() {
     let mut cluster = asleep();
     let raft = cluster.raft(2);
