@@ -17,7 +17,7 @@ use super::caller::Caller;
 use super::held::Held;
 use super::output::Output;
 use super::silence::Silence;
-use super::transaction::{Form, Transaction};
+use super::transaction::{Executed, Transaction};
 use super::turn::{Few, Turn};
 use super::values::ValueSize;
 use super::{cluster, together};
@@ -81,9 +81,8 @@ struct Pending {
     is_rejected: bool,
     /// It came between MULTI and EXEC.
     is_queued: bool,
-    /// Of EXEC: the commands of its transaction.
-    within: Vec<(Resolved, Vec<Bytes>)>,
-    form: Form,
+    /// Of EXEC: its transaction.
+    within: Executed,
     request: Request,
 }
 
@@ -94,7 +93,7 @@ impl Pending {
 
     /// Whether it is this command, or a transaction with it.
     fn has(&self, name: Name) -> bool {
-        self.is(name) || self.within.iter().any(|(found, _)| found.command.id == name)
+        self.is(name) || self.within.words.iter().any(|(found, _)| found.command.id == name)
     }
 
     /// Whether its user lost the right to it while it waited.
@@ -104,7 +103,7 @@ impl Pending {
 
     /// The words by which the size of its reply is remembered.
     fn words(&self) -> &[Bytes] {
-        self.within.first().map_or(&self.request.arguments[..], |(_, words)| words)
+        self.within.words.first().map_or(&self.request.arguments[..], |(_, words)| words)
     }
 
     /// Whether it certainly changes nothing.

@@ -22,9 +22,16 @@ pub(super) struct Transaction {
     watched: IndexMap<Bytes, u64>,
     /// Keys whose WATCH has failed.
     missed: BTreeSet<Bytes>,
-    /// What was queued, from EXEC until it is taken to be counted.
-    pub(super) executed: Vec<(Resolved, Vec<Bytes>)>,
-    /// That of an EXEC that has joined a turn, until it is taken along.
+    /// From EXEC until it is taken along with that command.
+    pub(super) executed: Executed,
+}
+
+/// What is needed of a transaction when its reply has come.
+#[derive(Default)]
+pub(super) struct Executed {
+    /// What was queued, to be counted.
+    pub(super) words: Vec<(Resolved, Vec<Bytes>)>,
+    /// If it has joined a turn.
     pub(super) form: Form,
 }
 
@@ -209,7 +216,7 @@ impl Transaction {
             return Err(ReplyError::new("EXECABORT", text).into());
         }
         let Queue { commands, shapes, words, .. } = queue;
-        self.executed = words;
+        self.executed.words = words;
         let is_told = |shape: &Shape| matches!(shape, Shape::Ready(_));
         if commands.is_empty() && watched.is_empty() && shapes.iter().all(is_told) {
             return Err(assembled(shapes, Vec::new(), Vec::new()));
@@ -300,12 +307,11 @@ impl Exec {
 
 impl Form {
     /// What follows when it is done.
-    pub(super) fn later(&self) -> Vec<Later> {
-        let later = self.0.iter().flatten().filter_map(|shape| match shape {
-            Shape::Later(later) => Some(later.clone()),
+    pub(super) fn later(&self) -> impl Iterator<Item = &Later> {
+        self.0.iter().flatten().filter_map(|shape| match shape {
+            Shape::Later(later) => Some(later),
             _ => None,
-        });
-        later.collect()
+        })
     }
 
     /// The client's reply, with the replies to what followed.

@@ -72,7 +72,6 @@ impl Connection {
             };
             self.end_exception(found);
             let (version, is_shown) = (self.caller.version, self.silence.answers() && has_reply);
-            let within = std::mem::take(&mut self.transaction.executed);
             batch.pending.push(Pending {
                 found,
                 version,
@@ -80,8 +79,7 @@ impl Connection {
                 is_shown,
                 is_rejected,
                 is_queued,
-                within,
-                form: std::mem::take(&mut self.transaction.form),
+                within: std::mem::take(&mut self.transaction.executed),
                 request,
             });
             if self.closing || self.caller.entry.is_killed() {

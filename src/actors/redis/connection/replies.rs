@@ -49,7 +49,7 @@ impl Connection {
             replies.into_iter().zip(batch.pending.drain(..)).enumerate()
         {
             if pending.is(Name::Exec) {
-                reply = std::mem::take(&mut pending.form).answer(reply, Vec::new());
+                reply = std::mem::take(&mut pending.within.form).answer(reply, Vec::new());
             }
             let (arguments, database) = (&pending.request.arguments, pending.database);
             let is_stale = is_behind && !reply.is_too_large() && batch.turn.may_repeat(place);
@@ -172,7 +172,7 @@ impl Connection {
 
     fn count_within(&self, pending: &Pending, took: Duration, reply: &Reply) {
         let Reply::Array(replies) = reply else { return };
-        for ((found, words), reply) in pending.within.iter().zip(replies) {
+        for ((found, words), reply) in pending.within.words.iter().zip(replies) {
             let end = if matches!(reply, Reply::Error(_)) { End::Failed } else { End::Done };
             self.count_one(Some(*found), words, took, end);
         }

@@ -33,7 +33,7 @@ impl Connection {
     pub(super) async fn tell_uses(&self, pending: &Pending, reply: &mut Reply) {
         match (pending.found, reply) {
             (_, Reply::Array(replies)) => {
-                for ((found, words), reply) in pending.within.iter().zip(replies) {
+                for ((found, words), reply) in pending.within.words.iter().zip(replies) {
                     self.tell_use(*found, words, reply).await;
                 }
             }

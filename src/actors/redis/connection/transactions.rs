@@ -3,7 +3,7 @@
 use super::{Batch, Connection};
 use crate::actors::redis::output::Output;
 use crate::actors::redis::server;
-use crate::actors::redis::transaction::Later;
+use crate::actors::redis::transaction::{Form, Later};
 use crate::actors::router::Mode;
 use crate::kv::parse::{ConnectionCommand, Parsed};
 use crate::kv::{Command, Reply, ReplyError};
@@ -50,9 +50,9 @@ impl Connection {
                 batch.turn.ready(reply);
             }
             // Nothing behind it depends on its outcome: it shares a commit with the rest of its pipeline.
-            Ok(exec) if database == self.database() && exec.form.later().is_empty() => {
+            Ok(exec) if database == self.database() && exec.form.later().next().is_none() => {
                 self.data(batch, exec.command, output).await?;
-                self.transaction.form = exec.form;
+                self.transaction.executed.form = exec.form;
             }
             Ok(exec) => {
                 Box::pin(self.flush(batch, output)).await?;
@@ -64,7 +64,7 @@ impl Connection {
                 let mut later = Vec::new();
                 if let Reply::Array(_) = reply {
                     self.use_database(database);
-                    later = Box::pin(self.follow(exec.form.later())).await;
+                    later = Box::pin(self.follow(&exec.form)).await;
                 }
                 // Not before: what is written is told, whether its client is there or not.
                 output.end_if_given_up().await?;
@@ -75,9 +75,9 @@ impl Connection {
     }
 
     /// Carries out what a transaction asks for besides its keys. Messages in a row go round the nodes together.
-    async fn follow(&mut self, all: Vec<Later>) -> Vec<Reply> {
-        let (mut replies, mut rounds) = (Vec::with_capacity(all.len()), Vec::new());
-        let mut all = all.into_iter().peekable();
+    async fn follow(&mut self, form: &Form) -> Vec<Reply> {
+        let (mut replies, mut rounds) = (Vec::new(), Vec::new());
+        let mut all = form.later().cloned().peekable();
         while let Some(what) = all.next() {
             match what {
                 Later::News(news) => self.publish(news, &mut rounds).await,
