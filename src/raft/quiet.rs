@@ -12,10 +12,10 @@
 //!     └───────── anything happens: a message, a call ────────────┘
 //! ```
 //!
-//! The message may be lost: then that follower stays awake, asks for pre-votes after a while, and so wakes
-//! its leader, which calms it with a heartbeat. It may come late: then its term or its position is not
-//! the follower's, who says so, and wakes the leader. A learner or an observer has no votes to ask for: whom
-//! it has not heard for an election time-out it calls by name, and follows no more after some calls in vain.
+//! A follower may be awake under a leader that sleeps: the message was lost, or a candidate woke it. It calls
+//! the leader before it would stand for election, and is calmed with a heartbeat. The message may come late:
+//! then its term or its position is not the follower's, who says so, and wakes the leader. A learner or an
+//! observer calls after each election time-out, and follows no more after some calls in vain.
 
 use super::message::MessageBody;
 use super::progress::ProgressState;
@@ -52,12 +52,15 @@ impl Raft {
         self.quiet = false;
     }
 
-    /// A candidate wakes this replica, and may be one that cannot reach the leader. If that slept on, this replica
-    /// would miss its heartbeats and replace it.
-    pub(super) fn wake_with_leader(&mut self, candidate: NodeId) {
-        self.wake();
-        if let RoleState::Follower(Some(leader)) = self.role
-            && leader != candidate
+    /// A voter's tick: from half an election time-out on it calls a silent leader, as often as that would send
+    /// heartbeats. Asking for pre-votes would wake it too, but a voter that is cut off from it grants them.
+    pub(super) fn call_silent_leader(&mut self) {
+        let (silent, half) = (self.election_elapsed, self.config.election_ticks / 2);
+        if (half..self.config.election_ticks).contains(&silent)
+            && (silent - half).is_multiple_of(self.config.heartbeat_ticks)
+            && self.config.quiet_ticks.is_some()
+            && self.is_promotable()
+            && let RoleState::Follower(Some(leader)) = self.role
         {
             self.send(leader, MessageBody::Awake);
         }

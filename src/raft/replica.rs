@@ -146,6 +146,7 @@ impl Raft {
         } else {
             self.expire_forwarded();
             self.election_elapsed = self.election_elapsed.saturating_add(1);
+            self.call_silent_leader();
             if let Some(late) = self.election_elapsed.checked_sub(self.election_timeout) {
                 self.campaign();
                 if late.is_multiple_of(self.config.election_ticks) {

@@ -83,13 +83,11 @@ impl Raft {
             self.overhear(from, term, &body);
             return Ok(());
         }
-        let asks =
-            matches!(body, MessageBody::PreVote { .. } | MessageBody::Vote { transfer: false, .. });
-        if self.quiet && asks {
-            self.wake_with_leader(from);
-        } else if self.quiet && !(term == self.term && self.is_echo(from, &body)) {
+        if self.quiet && !(term == self.term && self.is_echo(from, &body)) {
             self.wake();
         }
+        let asks =
+            matches!(body, MessageBody::PreVote { .. } | MessageBody::Vote { transfer: false, .. });
         if asks && (self.is_bound() || self.config.observer) {
             return Ok(());
         }

@@ -420,8 +420,13 @@ fn survives(name: &str, membership: &Membership, seeds: u64, change: fn(&mut Con
             _ if name.ends_with("changes") => Chaos::with_changes,
             _ => Chaos::new,
         };
-        // With more replicas less happens to each of them.
-        let steps = if name.starts_with("helped") { 30_000 } else { 12_000 };
+        // With more replicas less happens to each of them, and calls to leaders that may sleep take steps too.
+        let steps = match name {
+            "helped changes" => 36_000,
+            "helped" => 30_000,
+            "sleepy changes" => 15_000,
+            _ => 12_000,
+        };
         let run = || make(membership.clone(), seed, change).run(steps);
         let seen = std::panic::catch_unwind(run).unwrap_or_else(|_| panic!("{name}: seed {seed}"));
         total.commits += seen.commits;

@@ -60,7 +60,7 @@ fn a_dead_leader_is_replaced_when_its_followers_are_woken() {
 fn who_missed_the_good_night_wakes_the_leader_and_is_calmed() {
     let mut cluster = Cluster::new(Membership::of_voters((1..=3).map(n)), 1, sleepy);
     cluster.elect(1);
-    for _ in 0..12 {
+    for _ in 0..7 {
         cluster.tick();
         cluster.settle_without(|message| {
             message.to == n(3) && matches!(message.body, MessageBody::Quiet { .. })
@@ -80,6 +80,27 @@ fn a_follower_that_cannot_reach_the_leader_costs_it_no_lead() {
         cluster.tick();
         cluster.settle_without(|message| message.from != n(3) && message.to != n(3));
     }
+    assert_eq!((cluster.leader(), cluster.raft(3).term()), (Some(n(1)), Term(1)));
+}
+
+#[test]
+fn nor_does_it_when_the_other_misses_the_good_night_and_its_first_call_is_lost() {
+    let mut cluster = asleep();
+    cluster.raft(2).leader_lost(1);
+    let mut first_calls = 0;
+    for _ in 0..500 {
+        cluster.tick();
+        let third = cluster.raft(3);
+        let is_first = third.silent_ticks() == third.config.election_ticks / 2;
+        first_calls += u32::from(is_first);
+        cluster.settle_without(|message| match message.body {
+            _ if message.from != n(3) && message.to != n(3) => true,
+            MessageBody::Awake => is_first,
+            MessageBody::Quiet { .. } => true,
+            _ => false,
+        });
+    }
+    assert!(first_calls > 10, "the leader fell asleep again and again");
     assert_eq!((cluster.leader(), cluster.raft(3).term()), (Some(n(1)), Term(1)));
 }
 
