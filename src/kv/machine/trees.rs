@@ -12,10 +12,10 @@ use super::state::Machine;
 use crate::codec;
 use crate::controls::{Control, active};
 use crate::effort::Cost;
-use crate::ids::Bucket;
+use crate::ids::{Bucket, Epoch};
 use crate::rows::Rows;
 use bytes::Bytes;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 const NAME: &[u8] = b"trees";
 /// In the place of a tree: the list of those that are gone.
@@ -37,10 +37,9 @@ pub(super) struct Trees {
     last: u64,
     /// Where some may have to be removed.
     littered: BTreeSet<Bucket>,
-    /// Of the trees that are gone, none is listed before this row of its bucket; and of the one that is being
-    /// removed, no node is left before that. To look from there finds the same and takes no time: what was
-    /// removed is in the way for as long as the store keeps it.
-    passed: Passed,
+    /// By bucket, once it was littered. To go by it finds the same as to look, and takes no time: what was removed is
+    /// in the way for as long as the store keeps it.
+    gone: BTreeMap<Bucket, Gone>,
     /// Bytes of nodes that were removed since a tree was last gone whole.
     removed: u64,
     /// Nodes that the present entry has added to any tree.
@@ -48,15 +47,12 @@ pub(super) struct Trees {
     dirty: bool,
 }
 
-#[derive(Debug, Default)]
-struct Passed {
-    listed: Vec<u8>,
-    nodes: Vec<u8>,
-}
-
-/// The later beginning of a range, if that is in the range.
-fn later(from: Vec<u8>, to: &[u8], passed: &[u8]) -> Vec<u8> {
-    if from.as_slice() < passed && passed < to { passed.to_vec() } else { from }
+/// All trees that are listed as gone in one epoch of a bucket, and perhaps some that were.
+#[derive(Debug)]
+struct Gone {
+    epoch: Epoch,
+    /// Of each, no node is left before this one.
+    trees: BTreeMap<u64, u64>,
 }
 
 /// For how many more than one a node counts.
@@ -136,14 +132,13 @@ impl Machine {
         let Some(state) = self.buckets.get(bucket) else { return };
         let row = self.layout.part(bucket, state.epoch, tree, node);
         self.effort.spend(Cost::Row(value.as_ref().map_or(0, Bytes::len)));
+        if tree == LIST
+            && let Some(gone) = self.trees.gone.get_mut(&bucket)
+        {
+            gone.trees.insert(node, 0);
+        }
         match value {
             Some(value) => {
-                let passed = &mut self.trees.passed.listed;
-                // Of the lists of other buckets it says nothing.
-                let end = || self.layout.part(bucket, state.epoch, LIST + 1, 0);
-                if tree == LIST && row < *passed && *passed < end() {
-                    passed.clone_from(&row);
-                }
                 self.trees.added += overweight(self.budget.level(), &value);
                 self.wrote(&row, value.len());
                 rows.put(row, value);
@@ -186,6 +181,35 @@ impl Machine {
         if self.budget.level() < KEEPING_UP_LEVEL { Ok(()) } else { self.tidy(rows, added) }
     }
 
+    /// The first tree that is listed as gone in a bucket, and the node from which on something of it may be left.
+    fn first_gone(
+        &mut self,
+        rows: &impl Rows,
+        (bucket, epoch): (Bucket, Epoch),
+    ) -> Result<Option<(u64, u64)>, DamagedRow> {
+        let part = |tree, node| self.layout.part(bucket, epoch, tree, node);
+        if self.trees.gone.get(&bucket).is_none_or(|gone| gone.epoch != epoch) {
+            let mut listed = Vec::new();
+            rows.range(&part(LIST, 0), &part(LIST + 1, 0), &mut |row, _| {
+                listed.push(part_place(row).map(|(_, tree)| (tree, 0)));
+                true
+            });
+            let trees = listed.into_iter().collect::<Result<_, _>>()?;
+            self.trees.gone.insert(bucket, Gone { epoch, trees });
+        }
+        let gone = self.trees.gone.get_mut(&bucket).expect("it is known by now");
+        while let Some(first) = gone.trees.first_entry() {
+            // The rows have the last word.
+            if rows.get(&part(LIST, *first.key())).is_some() {
+                return Ok(Some((*first.key(), *first.get())));
+            }
+            first.remove();
+        }
+        // An empty map may keep a node, and there are thousands of buckets.
+        gone.trees.clear();
+        Ok(None)
+    }
+
     /// Removes at most so many nodes of trees whose keys are gone.
     pub(super) fn tidy(&mut self, rows: &mut impl Rows, most: usize) -> Result<(), DamagedRow> {
         let mut left = most;
@@ -193,23 +217,13 @@ impl Machine {
             let first = self.trees.littered.iter().copied().find(|bucket| self.is_swept(*bucket));
             let Some(bucket) = first else { return Ok(()) };
             let epoch = self.buckets.get(bucket).unwrap_or_default().epoch;
-            let mut gone = None;
-            let part = |tree, node| self.layout.part(bucket, epoch, tree, node);
-            let to = part(LIST + 1, 0);
-            let from = later(part(LIST, 0), &to, &self.trees.passed.listed);
-            rows.range(&from, &to, &mut |row, _| {
-                self.trees.passed.listed = row.to_vec();
-                gone = Some(part_place(row));
-                false
-            });
-            let Some((_, tree)) = gone.transpose()? else {
+            let Some((tree, from)) = self.first_gone(rows, (bucket, epoch))? else {
                 self.trees.is_clean(bucket);
                 continue;
             };
-            let to = part(tree + 1, 0);
-            let from = later(part(tree, 0), &to, &self.trees.passed.nodes);
+            let part = |tree, node| self.layout.part(bucket, epoch, tree, node);
             let mut nodes = Vec::new();
-            rows.range(&from, &to, &mut |row, value| {
+            rows.range(&part(tree, from), &part(tree + 1, 0), &mut |row, value| {
                 self.trees.removed += value.len() as u64;
                 nodes.push(row.to_vec());
                 left = left.saturating_sub(1 + overweight(self.budget.level(), value));
@@ -219,11 +233,12 @@ impl Machine {
                 rows.delete(part(LIST, tree));
                 // Only now can its space be given back.
                 self.buckets.forgotten += std::mem::take(&mut self.trees.removed);
+            } else if let (Some(last), Some(gone)) =
+                (nodes.last(), self.trees.gone.get_mut(&bucket))
+            {
+                gone.trees.insert(tree, part_place(last)?.1);
             }
             left -= usize::from(nodes.is_empty());
-            if let Some(last) = nodes.last() {
-                self.trees.passed.nodes.clone_from(last);
-            }
             nodes.into_iter().for_each(|row| rows.delete(row));
         }
         Ok(())

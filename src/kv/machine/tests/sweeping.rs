@@ -87,6 +87,32 @@ fn what_was_removed_is_not_passed_over_again() {
 }
 
 #[test]
+fn nor_is_it_when_other_trees_come_in_between() {
+    let mut rows = Heavy::default();
+    let mut machine = Machine::create(GROUP, GENERATION, &mut rows, &genesis(0..BUCKETS));
+    let elements = ["0123456789012345678901234567890"; 200].join(" ");
+    let push = |key: &str| words(&format!("RPUSH {key} {elements}"));
+    let mut keys = ["a", "b", "c"];
+    keys.sort_by_key(|key| del(key).bucket());
+    let [first, second, large] = keys;
+    (0..600).for_each(|_| apply_at(&mut machine, &mut rows, 0, &[push(large)]));
+    rows.passed.set(0);
+    apply_at(&mut machine, &mut rows, 0, &[del(large)]);
+    for key in [first, second].repeat(300) {
+        apply_at(&mut machine, &mut rows, 0, &[push(key), del(key), push(key)]);
+        apply_at(&mut machine, &mut rows, 0, &[del(key)]);
+    }
+    // And of one bucket, the youngest first.
+    let tagged = Vec::from_iter((0..300).map(|key| format!("{{a}}{key}")));
+    tagged.iter().for_each(|key| apply_at(&mut machine, &mut rows, 0, &[push(key)]));
+    tagged.iter().rev().for_each(|key| apply_at(&mut machine, &mut rows, 0, &[del(key)]));
+    apply_at(&mut machine, &mut rows, 0, &[]);
+    assert!(!machine.has_litter());
+    let (removed, passed) = (rows.rows.keys().filter(|row| row[8] == 3).count(), rows.passed.get());
+    assert!(passed < 2 * removed, "{passed} rows were passed over to remove {removed}");
+}
+
+#[test]
 fn who_replaces_a_collection_again_and_again_leaves_no_pile() {
     let push = format!("RPUSH {{k}}a {}", ["0123456789012345678901234567890"; 100].join(" "));
     for line in ["COPY {k}a {k}b REPLACE", "SORT {k}a BY nosort STORE {k}b"] {
