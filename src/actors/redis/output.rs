@@ -126,7 +126,9 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
         if self.gathered.is_empty() {
             return Ok(());
         }
-        Counter::BuffersGrown.add_some((self.gathered.capacity() > KEPT_BYTES).into());
+        // Now: what is written piece by piece is no capacity any more, but stays allocated.
+        let has_grown = self.gathered.capacity() > KEPT_BYTES;
+        Counter::BuffersGrown.add_some(has_grown.into());
         while !self.gathered.is_empty() {
             self.entry.owes(self.gathered.len());
             let written = self.step().await?;
@@ -145,7 +147,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
         }
         self.entry.owes(0);
         self.step().await?;
-        if self.gathered.capacity() > KEPT_BYTES {
+        if has_grown {
             Counter::BuffersShrunk.add(1);
             self.gathered = BytesMut::new();
         }
@@ -334,6 +336,7 @@ mod tests {
         for _ in 0..5 {
             output.reply(large(), RespVersion::Resp2).await.unwrap();
             assert!(output.gathered.is_empty());
+            assert!(!output.gathered.try_reclaim(KEPT_BYTES), "its memory is given back");
         }
         output.reply(Reply::Ok, RespVersion::Resp2).await.unwrap();
         assert_eq!(output.gathered.len(), 5);

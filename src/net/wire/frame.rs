@@ -18,6 +18,8 @@ pub const FORMAT: u8 = 1;
 const AHEAD_BYTES_MAX: usize = 64 * 1024;
 /// What a reader allocates at first.
 const BUFFER_BYTES: usize = 16 * 1024;
+/// The memory of a larger frame goes with it. That of others is used again.
+const KEPT_BYTES: usize = 2 * 1024 * 1024;
 
 /// What a frame is for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -133,6 +135,9 @@ impl FrameReader {
             return Ok(None);
         }
         let mut frame = self.buffer.split_to(whole).freeze();
+        if whole > KEPT_BYTES {
+            self.buffer = BytesMut::from(&self.buffer[..]);
+        }
         Ok(Some((kind, frame.split_off(HEADER_BYTES))))
     }
 
@@ -196,6 +201,16 @@ mod tests {
         reader.push(&[Bytes::from(vec![0; 20_000])]);
         assert_eq!(reader.next_frame(), Ok(None));
         assert!(reader.buffer.capacity() < 200_000, "{}", reader.buffer.capacity());
+    }
+
+    #[test]
+    fn the_memory_of_a_large_frame_is_not_kept() {
+        let mut reader = FrameReader::new(2 * KEPT_BYTES);
+        let frames = [frame(Kind::Data, &vec![0; KEPT_BYTES]), frame(Kind::Data, b"next")];
+        reader.push(&frames.map(Bytes::from));
+        assert_eq!(reader.next_frame().unwrap().unwrap().1.len(), KEPT_BYTES);
+        assert_eq!(reader.next_frame().unwrap().unwrap().1, "next");
+        assert!(!reader.buffer.try_reclaim(BUFFER_BYTES));
     }
 
     #[test]

@@ -10,6 +10,9 @@ use crate::ids::{Era, Incarnation, Index, Term};
 use crate::raft::{HardState, SnapshotMeta};
 use std::collections::{BTreeMap, VecDeque};
 
+/// Room for so many extents is not worth giving back.
+const EXTENTS_KEPT: usize = 1024;
+
 /// Bytes of entries still needed, by the life of their segment.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Ledger(BTreeMap<u64, u64>);
@@ -151,6 +154,10 @@ impl GroupLog {
             }
             ledger.subtract(extent.place);
             self.extents.pop_front();
+        }
+        // A million may have been kept for a replica that lagged.
+        if self.extents.capacity() > 4 * self.extents.len().max(EXTENTS_KEPT) {
+            self.extents.shrink_to(2 * self.extents.len().max(EXTENTS_KEPT));
         }
     }
 
