@@ -21,7 +21,7 @@ pub mod quic;
 pub mod resp;
 pub(crate) mod seldom;
 #[cfg(test)]
-mod test_port;
+pub(crate) mod test_port;
 pub mod tls;
 pub(crate) mod turnstile;
 pub mod wire;

@@ -11,7 +11,7 @@ const FIRST: u32 = 10_000;
 const COUNT: u32 = 1_000;
 
 /// An address on the loopback that is free for TCP and UDP, and that no other test is given.
-pub(super) fn reserved() -> SocketAddr {
+pub(crate) fn reserved() -> SocketAddr {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     // Two runs at a time begin at different places.
     let begin = std::process::id() % 100 * 10;

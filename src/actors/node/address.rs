@@ -1,9 +1,9 @@
 //! A node whose address has changed tells the others.
 //!
-//! Of two nodes the lower id dials. So the one with the highest may be connected to nobody after it
-//! has moved: the others go on dialing the address that the config table names. It asks as a client
-//! does, whom it finds by the table that it remembers and by `--cluster`, to be put into the table
-//! under its new address.
+//! Of two nodes the lower id dials, at the address that the config table names. So the one with the
+//! highest may be connected to nobody after it has moved, unless its knocks are heeded: an older
+//! release does not. It asks as a client does, whom it finds by the table that it remembers and by
+//! `--cluster`, to be put into the table under its new address.
 
 use super::birth::Birthplace;
 use super::join::{Trouble, ask};

@@ -289,6 +289,10 @@ impl Inbound for NodeInbound {
         }
     }
 
+    fn belongs(&self, peer: NodeId, disk: Incarnation) -> bool {
+        self.shared.kinship(peer, disk).counts()
+    }
+
     fn ages(&self, peer: NodeId) -> Memory {
         self.shared.ages().told_of(|node| node == peer)
     }

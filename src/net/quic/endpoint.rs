@@ -189,7 +189,7 @@ impl Endpoint {
         let address = address.into();
         let mut peers = self.shared.peers();
         if let Some(entry) = peers.get(&id) {
-            entry.handle.set_address(address);
+            entry.handle.whereabouts().rename(address);
             return entry.handle.clone();
         }
         let handle = PeerHandle::new(id, address, self.shared.common.stats.clone());
@@ -344,17 +344,20 @@ async fn welcome(shared: Arc<Shared>, incoming: Incoming, mut place: Place) {
 /// Gives a connection to the task of its peer.
 fn hand_over(shared: &Shared, greeted: Greeted) -> Result<(), CloseReason> {
     let Role::Node(id) = greeted.hello.from else { unreachable!("checked with the hello") };
-    if matches!(shared.common.me.role, Role::Node(me) if me < id) {
-        let text = "the lower id dials, and that is this node";
-        return Err(CloseReason::new(CloseCode::Protocol, text));
-    }
     let unknown = || {
         let text = format!("node {} is no peer of this node", id.0);
         CloseReason::new(CloseCode::UnknownNode, text)
     };
-    let accepted = shared.peers().get(&id).map(|entry| entry.accepted.clone());
-    let outcome = accepted.ok_or_else(unknown)?.try_send(greeted);
-    outcome.map_err(|error| match error {
+    let entry = shared.peers().get(&id).map(|entry| (entry.handle.clone(), entry.accepted.clone()));
+    let (handle, accepted) = entry.ok_or_else(unknown)?;
+    if matches!(shared.common.me.role, Role::Node(me) if me < id) {
+        // It has knocked.
+        handle.whereabouts().see(&shared.common, id, &greeted);
+        let text = "the lower id dials, and that is this node";
+        close(&greeted.connection, &CloseReason::new(CloseCode::Closing, text));
+        return Ok(());
+    }
+    accepted.try_send(greeted).map_err(|error| match error {
         mpsc::error::TrySendError::Closed(_) => unknown(),
         mpsc::error::TrySendError::Full(_) => {
             CloseReason::new(CloseCode::Busy, "too many connections of one peer")

@@ -31,11 +31,11 @@ pub(crate) enum LaneEnd {
     Cluster(ClusterId),
 }
 
-/// Higher is sent first.
+/// Higher is sent first, and lower gets nothing meanwhile; equals take turns (quinn's `send_fairness`). On a link
+/// that is too thin for the entries, the answers to clients must still get through.
 fn priority(lane: Lane) -> i32 {
     match lane {
-        Lane::Raft => 2,
-        Lane::Control => 1,
+        Lane::Raft | Lane::Control => 1,
         Lane::Bulk => 0,
     }
 }

@@ -35,6 +35,7 @@ mod secret;
 mod socket;
 mod stats;
 mod stream;
+mod whereabouts;
 
 #[cfg(test)]
 mod tests;

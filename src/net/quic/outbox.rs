@@ -1,8 +1,8 @@
 //! The queue between whoever has a frame to send and the task that writes a stream.
 //!
 //! Bounded in frames and bytes. A frame counts until QUIC has taken it over, so a peer that does not read
-//! fills the queue and no more. A closed queue holds nothing: what cannot be sent now is refused at once,
-//! never kept for later.
+//! fills the queue and no more. A little room beyond that is kept for [`Outbox::push_spare`]. A closed queue
+//! holds nothing: what cannot be sent now is refused at once, never kept for later.
 
 use bytes::Bytes;
 use std::collections::VecDeque;

@@ -5,31 +5,34 @@
 //! higher id:  waiting ──accepted─► connected ──lost──► waiting;  accepted while connected: the newer wins
 //! ```
 //!
-//! Only the lower id dials, so there is one connection per pair. Two can meet only when the dialer has
+//! Only dials of the lower id are kept: one connection per pair. Two can meet only when the dialer has
 //! lost one that the other side still believes in; then the dial with the higher number of the newer
 //! process wins.
+//!
+//! Names may lag behind addresses, or not be resolved at all. So the lower id also dials where it last saw
+//! the other, and the higher one, when it has waited for a while, *knocks*: it dials only to be seen, and
+//! to hear if it was removed.
 
 use super::bypass::{Bypass, Wait};
 use super::common::Common;
-use super::dial::{first, listed, resolve};
-use super::handshake::{GreetError, Greeted, close, closed_by_peer, describe, greet, same_cluster};
+use super::handshake::{GreetError, Greeted, close, closed_by_peer, describe, same_cluster};
 use super::lane::{LaneEnd, LanesOpen, receive_lane, send_cluster, send_lane};
-use super::options::{DIAL_TIMEOUT, REDIAL_MAX, REDIAL_MIN};
+use super::options::{KNOCK, REDIAL_MAX, REDIAL_MIN};
 use super::outbox::{Outbox, OutboxLimits, SendError};
 use super::stats::Stats;
+use super::whereabouts::Whereabouts;
 use crate::ids::NodeId;
 use crate::limits::{FRAME_BYTES_MAX, LANE_BYTES_MAX, RAFT_LANE_FRAMES_MAX};
 use crate::net::tls::Role;
-use crate::net::wire::{CloseCode, CloseReason, Lane, Purpose};
+use crate::net::wire::{CloseCode, CloseReason, Lane};
 use bytes::Bytes;
 use quinn::Connection;
-use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, timeout};
+use tokio::time::Instant;
 
 /// Frames waiting to be sent to one peer on the control or bulk lane.
 pub const LANE_FRAMES_MAX: usize = 16 * 1024;
@@ -47,7 +50,7 @@ struct Queues {
     connected: AtomicBool,
     /// The protocol of the connection; 0 while there is none.
     protocol: AtomicU16,
-    address: Mutex<String>,
+    whereabouts: Whereabouts,
 }
 
 /// Sends frames to one other node. Cheap to clone, usable from any thread.
@@ -69,9 +72,9 @@ impl PeerHandle {
                 frame_bytes: FRAME_BYTES_MAX,
             }))
         });
-        let address = Mutex::new(address);
+        let whereabouts = Whereabouts::new(address);
         let (connected, protocol) = (AtomicBool::new(false), AtomicU16::new(0));
-        let queues = Queues { id, lanes, bypass: Arc::default(), connected, protocol, address };
+        let queues = Queues { id, lanes, bypass: Arc::default(), connected, protocol, whereabouts };
         Self { queues: Arc::new(queues), stats }
     }
 
@@ -163,12 +166,8 @@ impl PeerHandle {
         }
     }
 
-    pub(super) fn set_address(&self, address: String) {
-        *self.queues.address.lock().unwrap_or_else(std::sync::PoisonError::into_inner) = address;
-    }
-
-    fn address(&self) -> String {
-        self.queues.address.lock().unwrap_or_else(std::sync::PoisonError::into_inner).clone()
+    pub(super) fn whereabouts(&self) -> &Whereabouts {
+        &self.queues.whereabouts
     }
 }
 
@@ -216,67 +215,39 @@ impl PeerTask {
         }
     }
 
-    /// Dials until there is a connection, or waits for one; `None`: stop.
+    /// Dials until there is a connection, or knocks while it waits for one; `None`: stop.
     async fn obtain(&mut self, redial: &mut Redial) -> Option<Greeted> {
         let mut stop = self.stop.clone();
         let dials = match self.common.me.role {
             Role::Node(me) => me < self.handle.id(),
             Role::Admin | Role::Client => true,
         };
-        let obtained = async {
-            if !dials {
-                return self.accepted.recv().await;
-            }
+        let dialed = async {
             loop {
-                redial.pause().await;
-                match self.dial().await {
-                    Ok(greeted) => return Some(greeted),
+                match dials {
+                    true => redial.pause().await,
+                    false => tokio::time::sleep(KNOCK).await,
+                }
+                let outcome = self.handle.whereabouts().reach(&self.common, self.handle.id()).await;
+                if let Err(GreetError::RefusedByPeer(refusal)) = &outcome
+                    && (dials || is_dismissal(refusal))
+                {
+                    refused_by_peer(&self.common, self.handle.id(), refusal);
+                }
+                match outcome {
+                    _ if !dials => {}
+                    Ok(greeted) => return greeted,
                     Err(error) => {
                         self.common.stats.dials_failed.one();
-                        if let GreetError::RefusedByPeer(refusal) = &error {
-                            self.refused_by_peer(refusal);
-                        }
                         redial.failed(&error.to_string());
                     }
                 }
             }
         };
         tokio::select! {
-            greeted = obtained => greeted,
+            greeted = dialed => Some(greeted),
+            greeted = self.accepted.recv(), if !dials => greeted,
             _ = stopped(&mut stop) => None,
-        }
-    }
-
-    fn refused_by_peer(&self, refusal: &CloseReason) {
-        self.common.stats.refused_by_peer.one();
-        if matches!(refusal.code, CloseCode::Removed | CloseCode::Barred) {
-            self.common.inbound.dismissed(self.handle.id());
-        }
-    }
-
-    async fn dial(&self) -> Result<Greeted, GreetError> {
-        let lost = |text: String| GreetError::Lost(text);
-        let id = self.handle.id();
-        let common = &self.common;
-        let addresses = resolve(&self.handle.address(), common.ipv4_only).await.map_err(lost)?;
-        let name = Role::Node(id).dns_name();
-        let dial =
-            |address: &SocketAddr| common.quinn.connect_with(common.dialing(), *address, &name);
-        let greeting = async {
-            let connection = first(addresses.iter().map(dial)).await?;
-            let inbound = &*self.common.inbound;
-            let told = connection.clone();
-            let greeted =
-                greet(connection, &self.common.me, Some(id), Purpose::Peer, Some(inbound)).await;
-            if let Err(GreetError::Refused(refusal)) = &greeted {
-                self.common.stats.refused(refusal.code).one();
-                close(&told, refusal);
-            }
-            greeted
-        };
-        match timeout(DIAL_TIMEOUT, greeting).await {
-            Ok(outcome) => outcome,
-            Err(_) => Err(lost(format!("no answer from {}", listed(&addresses)))),
         }
     }
 
@@ -285,6 +256,7 @@ impl PeerTask {
         let id = self.handle.id();
         let (common, queues) = (self.common.clone(), self.handle.queues.clone());
         let connection = greeted.connection.clone();
+        queues.whereabouts.see(&common, id, &greeted);
         for outbox in &queues.lanes {
             outbox.open();
         }
@@ -355,7 +327,7 @@ impl PeerTask {
             let refusal = tokio::select! {
                 error = connection.closed() => {
                     if let Some(refusal) = closed_by_peer(&error).filter(|it| it.code != CloseCode::Closing) {
-                        self.refused_by_peer(&refusal);
+                        refused_by_peer(&self.common, id, &refusal);
                     }
                     return End::Lost(describe(&error));
                 }
@@ -401,6 +373,17 @@ impl PeerTask {
         self.common.stats.refused(refusal.code).one();
         close(connection, &refusal);
         End::Lost(refusal.to_string())
+    }
+}
+
+fn is_dismissal(refusal: &CloseReason) -> bool {
+    matches!(refusal.code, CloseCode::Removed | CloseCode::Barred)
+}
+
+fn refused_by_peer(common: &Common, peer: NodeId, refusal: &CloseReason) {
+    common.stats.refused_by_peer.one();
+    if is_dismissal(refusal) {
+        common.inbound.dismissed(peer);
     }
 }
 

@@ -57,6 +57,7 @@ struct Sink {
     echo: Mutex<Option<PeerHandle>>,
     events: Mutex<Vec<String>>,
     incarnation: Option<Incarnation>,
+    barred: Option<Incarnation>,
     /// Keeps requests unanswered.
     hold: bool,
     held: Mutex<Vec<Responder>>,
@@ -82,8 +83,19 @@ impl Inbound for Sink {
             Some(known) if matches!(hello.from, Role::Node(_)) && hello.incarnation != known => {
                 Err(CloseReason::new(CloseCode::Incarnation, format!("known as {known}")))
             }
+            _ if self.barred == Some(hello.incarnation) => {
+                Err(CloseReason::new(CloseCode::Barred, "for ever"))
+            }
             _ => Ok(()),
         }
+    }
+
+    fn belongs(&self, _: NodeId, disk: Incarnation) -> bool {
+        disk == Incarnation(1)
+    }
+
+    fn dismissed(&self, peer: NodeId) {
+        self.events.lock().unwrap().push(format!("dismissed by {peer}"));
     }
 
     fn connected(&self, peer: NodeId, hello: &Hello, version: u16) {

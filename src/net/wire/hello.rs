@@ -24,7 +24,7 @@ pub const HELLO_BYTES_MAX: usize = 4096;
 /// A traffic class of a connection between two nodes: a stream in each direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Lane {
-    /// Raft messages. Sent first; dropped when the lane is full, Raft sends again.
+    /// Raft messages. Dropped when the lane is full, Raft sends again.
     Raft,
     /// Requests and answers between nodes. Full: the caller hears of it.
     Control,

@@ -109,3 +109,35 @@ async fn a_dead_peer_is_dialed_calmly() {
         Endpoint::bind(free, &ca.node(3), node(1, 1), Options::default(), sink).err().unwrap();
     assert!(taken.to_string().contains(&free.to_string()), "{taken}");
 }
+
+#[tokio::test]
+async fn a_peer_whose_name_leads_elsewhere_or_nowhere_is_found_where_it_knocks() {
+    let (ca, stale) = (Authority::new(), reserved());
+    let found = [stale.to_string(), "no port".to_owned()].map(|name| {
+        let (one, two) = (bind(&ca.node(1), &Arc::default()), bind(&ca.node(2), &Arc::default()));
+        let handles = [one.peer(NodeId(2), name), two.peer(NodeId(1), address(&one))];
+        async move {
+            until("it is found", || handles.iter().all(PeerHandle::is_connected)).await;
+            assert_eq!(two.stats().refused_by_peer.get(), 0, "a knock is no trouble");
+            drop(one);
+        }
+    });
+    futures(found.into_iter()).await;
+}
+
+#[tokio::test]
+async fn a_stranger_is_not_dialed_where_it_knocks_and_who_is_barred_hears_so() {
+    let ca = Authority::new();
+    let sinks =
+        [Arc::new(Sink { barred: Some(Incarnation(3)), ..Sink::default() }), Arc::default()];
+    let one = bind(&ca.node(1), &sinks[0]);
+    let to_two = one.peer(NodeId(2), "no port");
+    let _others = [(2, 2), (3, 3)].map(|(id, disk)| {
+        let (node, sink) = (node(1, disk), sinks[1].clone());
+        let other = Endpoint::bind(ANY, &ca.node(id), node, Options::default(), sink).unwrap();
+        other.peer(NodeId(1), address(&one));
+        other
+    });
+    until("both have knocked twice", || sinks[1].events() == ["dismissed by n1"; 2]).await;
+    assert!(!to_two.is_connected());
+}
