@@ -63,8 +63,11 @@ impl Ways {
 
     /// A unit for this group was answered on this way, or not.
     pub(crate) fn tried(&self, group: GroupId, through: NodeId, works: bool) {
-        if let Some(way) = self.ways().get_mut(&group).filter(|way| way.through == through) {
-            way.is_known = works;
+        let mut ways = self.ways();
+        // Over a long distance the next is being tried by now.
+        let counts = |way: &&mut Way| way.through == through || works && !way.is_known;
+        if let Some(way) = ways.get_mut(&group).filter(counts) {
+            (way.through, way.is_known) = (through, works);
         }
     }
 
@@ -87,9 +90,10 @@ mod tests {
         assert_eq!((find(0), find(1), find(99)), (Some(NodeId(3)), None, None));
         assert_eq!(find(100), Some(NodeId(5)), "the other is tried");
         ways.tried(GROUP, NodeId(3), true);
-        assert_eq!(find(101), None, "that was another try");
+        assert_eq!(find(101), Some(NodeId(3)), "a late answer counts");
         ways.tried(GROUP, NodeId(5), true);
-        assert_eq!((find(102), find(103)), (Some(NodeId(5)), Some(NodeId(5))));
+        ways.tried(GROUP, NodeId(5), false);
+        assert_eq!((find(102), find(103)), (Some(NodeId(3)), Some(NodeId(3))));
         assert_eq!(ways.find(GroupId(2), &OTHERS, MonoMillis(104)), Some(NodeId(3)));
     }
 

@@ -13,15 +13,19 @@ use crate::by_hand::{ByHand, Given};
 use crate::cluster::Cluster;
 use crate::gate;
 use crate::nodes::NODES;
+use crate::outside;
 use crate::port;
 use crate::reply::Reply;
 use crate::resp::request;
-use crate::status::Group;
+use crate::status::{Group, Replica, Status};
+use crate::talk::until;
 
 /// Where others believe a node to be.
 const STAND_IN: &str = "127.0.0.3";
 /// How long a socket waits before it looks whether it is still wanted.
 const LOOK: Duration = Duration::from_millis(100);
+/// For elections and for catching up.
+const WHOLE: Duration = Duration::from_secs(20);
 
 /// Passes datagrams on, from `STAND_IN` to this machine's usual address: whoever dials that node is
 /// here.
@@ -92,19 +96,61 @@ fn bring_back(
     }
 }
 
+/// A cluster in which the link between nodes 1 and 2 can break, and one of them leads the keys' group.
+struct Breakable {
+    cluster: ByHand,
+    /// Both ways: a node that is not dialed knocks.
+    links: [Link; 2],
+    leader: u16,
+}
+
+impl Breakable {
+    fn start() -> Self {
+        let given = Given { advertise: Some(STAND_IN.into()), ..Given::default() };
+        let (permit, ports) = (gate::little(), port::dev());
+        let links =
+            [0, 1].map(|at| Link::start(ports.redis + at, ports.redis + 1 - at, Duration::ZERO));
+        let given = BTreeMap::from([(1, given.clone()), (2, given)]);
+        let cluster = ByHand::start_at(permit, ports, given);
+        let lead_one_each = |status: &Status| {
+            [1, 2].iter().all(|node| status.data_groups().any(|group| group.leader == Some(*node)))
+        };
+        let status = cluster.wait_for_status("1 and 2 lead a group each", WHOLE, lead_one_each);
+        Self { cluster, links, leader: status.group(1).leader.expect("it is led") }
+    }
+
+    fn set_broken(&self, is_broken: bool) {
+        self.links.iter().for_each(|link| link.broken.store(is_broken, Relaxed));
+    }
+
+    /// The clients of the other node were on a detour all the time.
+    fn heal(self) {
+        let status = self.cluster.status();
+        let group = status.group(1);
+        let is_behind = |one: &Replica| one.node == 3 - self.leader && one.applied < group.commit();
+        let was_cut_off = group.leader == Some(self.leader) && group.replicas.iter().any(is_behind);
+        assert!(was_cut_off || status.has_slow_disk(), "{status:?}");
+        self.set_broken(false);
+        self.cluster.wait_until_whole(WHOLE);
+    }
+}
+
+#[test]
+fn the_cluster_port_of_a_node_that_is_cut_off_from_the_leader_finds_a_way() {
+    let breakable = Breakable::start();
+    breakable.set_broken(true);
+    let mut client = breakable.cluster.cluster_client(3 - breakable.leader);
+    until("it has lost the leader, and serves", || client.line("SET k v").is_ok().then_some(()));
+    breakable.heal();
+}
+
 #[test]
 fn with_one_broken_link_every_key_is_reached_through_every_node() {
-    let given = Given { advertise: Some(STAND_IN.into()), ..Given::default() };
-    let permit = gate::little();
-    let ports = port::dev();
-    let link = Link::start(ports.redis + 1, ports.redis, Duration::ZERO);
-    let cluster = ByHand::start_at(permit, ports, BTreeMap::from([(2, given)]));
-    cluster.wait_for_status("1 and 2 lead a group each", Duration::from_secs(20), |status| {
-        [1, 2].iter().all(|node| status.data_groups().any(|group| group.leader == Some(*node)))
-    });
+    let breakable = Breakable::start();
+    let cluster = &breakable.cluster;
     let keys: Vec<String> = (0..16).map(|n| format!("link:{n}")).collect();
 
-    link.broken.store(true, Relaxed);
+    breakable.set_broken(true);
     let mut clients = [1, 2].map(|node| cluster.client(node));
     let begun = Instant::now();
     let (mut rounds, mut slowest) = (0, Duration::ZERO);
@@ -143,8 +189,7 @@ fn with_one_broken_link_every_key_is_reached_through_every_node() {
         assert_eq!(client.command(&["RPUSH", queue, "job"]), Reply::Integer(1));
         assert_eq!(worker.read().expect("it is woken").items()[1].text(), "job");
     }
-    link.broken.store(false, Relaxed);
-    cluster.wait_until_whole(Duration::from_secs(20));
+    breakable.heal();
 }
 
 #[test]
@@ -153,7 +198,7 @@ fn a_value_that_takes_seconds_to_reach_the_followers_costs_no_lead() {
     let (permit, ports) = (gate::half(), port::dev());
     let _links = [1, 2].map(|at| Link::start(ports.redis + at, 0, Duration::from_nanos(600)));
     let cluster = ByHand::start_at(permit, ports, BTreeMap::from([(2, given.clone()), (3, given)]));
-    let status = cluster.wait_for_status("node 1 leads", Duration::from_secs(20), |status| {
+    let status = cluster.wait_for_status("node 1 leads", WHOLE, |status| {
         status.data_groups().any(|group| group.leader == Some(1))
     });
     let key = cluster.key_led_by(1).expect("it answers for something");
@@ -167,14 +212,34 @@ fn a_value_that_takes_seconds_to_reach_the_followers_costs_no_lead() {
 }
 
 #[test]
+fn clients_of_a_node_are_answered_while_its_link_is_too_thin_for_the_entries() {
+    let given = Given { advertise: Some(STAND_IN.into()), ..Given::default() };
+    let (permit, ports) = (gate::half(), port::dev());
+    let _link = Link::start(ports.redis + 1, 0, Duration::from_nanos(200));
+    let cluster = ByHand::start_at(permit, ports, BTreeMap::from([(2, given)]));
+    let output = cluster.ctl(&["leader", "transfer", "1", "1"]);
+    assert!(output.status.success(), "{}", outside::text(&output));
+    let (mut writer, mut reader) = (cluster.client(1), cluster.client(2));
+    let value = "v".repeat(128 << 10);
+    // More than ten seconds of that link.
+    (0..400).for_each(|key| assert!(writer.command(&["SET", &key.to_string(), &value]).is_ok()));
+    let begun = Instant::now();
+    (1..=10).for_each(|count| assert_eq!(reader.line("INCR count"), Reply::Integer(count)));
+    let status = cluster.status();
+    let group = status.group(1);
+    let is_behind = group.replicas.iter().any(|one| one.applied + 20 < group.commit());
+    assert!(is_behind, "they came behind the entries, after {:?}: {status:?}", begun.elapsed());
+}
+
+#[test]
 fn nodes_that_have_moved_are_found_again() {
     let mut cluster = ByHand::start(gate::little(), BTreeMap::new());
     assert!(cluster.client(1).command(&["SET", "moved", "1"]).is_ok());
-    // The highest id dials nobody, and the others know nothing of its new address.
+    // The highest id is dialed by the others, who know nothing of its new address.
     cluster.kill(3);
     cluster.move_to(3, port::one());
     cluster.run(3);
-    cluster.wait_until_whole(Duration::from_secs(20));
+    cluster.wait_until_whole(WHOLE);
 
     // All at once: what every one of them remembers is wrong, but not what it is told now.
     for node in 1..=NODES {
@@ -184,7 +249,7 @@ fn nodes_that_have_moved_are_found_again() {
     for node in 1..=NODES {
         cluster.run(node);
     }
-    cluster.wait_until_whole(Duration::from_secs(20));
+    cluster.wait_until_whole(WHOLE);
     assert_eq!(cluster.client(3).command(&["GET", "moved"]).text(), "1");
 }
 

@@ -27,7 +27,7 @@ impl NodeInbound {
             };
             if to == shared.node {
                 here.push(unit);
-            } else if !shared.peers.is_connected(to) {
+            } else if !shared.peers.is_connected(to) || shared.health().is_lost(to) {
                 shared.asked_in_vain(group, to, None);
                 refused.push(refusal(unit.id, Refusal::NotLeader(None)));
             } else if let Some(id) =

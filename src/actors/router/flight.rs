@@ -54,8 +54,8 @@ pub fn worker_of(unit: UnitId) -> u16 {
 pub enum Mode {
     /// To wherever the leader is, and again until the deadline (the plain port).
     Cluster,
-    /// To this node's own replica. It waits while nobody leads; once another node does, its client is told
-    /// to go there (the cluster port).
+    /// To this node's own replica. While that knows no leader it waits, or takes a detour; once another node
+    /// leads, its client is told to go there (the cluster port).
     Here,
 }
 

@@ -27,7 +27,9 @@ impl Inner {
                 self.refused(answer.unit, refusal, now);
             }
             Outcome::Unknown => {
-                if flight.mode == Mode::Cluster && sessions_cover(&flight.work) {
+                // A unit of the cluster port has a number if it was on a detour.
+                let may_travel = flight.mode == Mode::Cluster || flight.numbered.is_some();
+                if may_travel && sessions_cover(&flight.work) {
                     flight.place = Place::Waiting(now);
                 } else {
                     self.settle(answer.unit, Outcome::Unknown);

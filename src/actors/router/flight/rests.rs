@@ -9,7 +9,7 @@ use crate::actors::router::gather::Sink;
 use crate::actors::router::ticket::{Settled, Ticket, ticket};
 use crate::kv::{Command, Reply};
 use crate::net::message::{Await, Outcome, UnitId, Work};
-use crate::time::UnixMillis;
+use crate::time::{MonoMillis, UnixMillis};
 use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
@@ -58,7 +58,8 @@ impl Router {
             let mut looks = beat::every(LOOK);
             loop {
                 looks.tick().await;
-                router.guarded("those that rest", Inner::look_at_resting);
+                router
+                    .guarded("those that rest", |inner| inner.look_at_resting(inner.shared.mono()));
                 router.schedule_sweep();
                 if !router.0.borrow().has_waiting() {
                     break;
@@ -105,6 +106,16 @@ impl Drop for Rest {
     }
 }
 
+impl Flight {
+    /// Whether it has rested for long enough. The node that a detour leads through forgets it sooner.
+    fn is_overdue(&self, now: MonoMillis) -> bool {
+        match self.place {
+            Place::Sent(Destination::Through(_), at) if now.since(at) > timeout_millis() => true,
+            _ => now >= self.deadline,
+        }
+    }
+}
+
 impl Inner {
     /// Those of these units that will be answered when there is something.
     pub(super) fn rest(&mut self, sent: &[UnitId]) {
@@ -118,7 +129,7 @@ impl Inner {
     }
 
     /// Whether any rests, or will when it has been sent again.
-    fn has_waiting(&self) -> bool {
+    pub(super) fn has_waiting(&self) -> bool {
         !self.resting.is_empty()
             || self.flights.values().any(|it| matches!(it.work, Work::Await(_)))
     }
@@ -135,13 +146,11 @@ impl Inner {
         self.flights.extend(meant);
     }
 
-    fn look_at_resting(&mut self) {
+    pub(super) fn look_at_resting(&mut self, now: MonoMillis) {
         self.refresh();
-        let now = self.shared.mono();
         let misplaced = self.resting.iter().filter(|(_, flight)| {
             let leader = self.group(flight.target).and_then(|group| self.leader(group));
-            let is_forgotten = matches!(flight.place, Place::Sent(Destination::Through(_), at) if now.since(at) > timeout_millis());
-            now >= flight.deadline || is_forgotten || leader.is_some() && leader != flight.asked
+            flight.is_overdue(now) || leader.is_some() && leader != flight.asked
         });
         for id in misplaced.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.rouse_one(id);

@@ -28,7 +28,7 @@ impl Inner {
         let members = self.routing.as_ref()?.table().groups.get(&group)?.replicas.as_slice();
         let mut others = shared.peers.connected();
         let speaks = |node: &NodeId| shared.peers.speaks(*node, DETOURS_PROTOCOL);
-        others.retain(|node| Some(*node) != leader && speaks(node));
+        others.retain(|node| Some(*node) != leader && speaks(node) && !shared.is_mute(*node));
         // Those who hear the leader know who it is.
         others.sort_by_key(|node| !members.contains(node));
         shared.finding.ways.find(group, &others, now)

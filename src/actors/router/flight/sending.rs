@@ -23,7 +23,9 @@ impl Inner {
         }
         let known = self.leader(group);
         let news = known.is_some() && known != flight.asked;
-        if flight.pause_millis < RETRY_MILLIS.1 || news || known == Some(self.shared.node) {
+        // The cluster port sends nothing to a leader, but looks for a detour if it knows none.
+        let may_guess = flight.mode == Mode::Cluster && flight.pause_millis >= RETRY_MILLIS.1;
+        if !may_guess || news || known == Some(self.shared.node) {
             return known;
         }
         let info = self.routing.as_ref()?.table().groups.get(&group);
@@ -52,7 +54,10 @@ impl Inner {
         let mut observer = flight.observer;
         let leader = group.and_then(|group| self.leader_for(group, flight));
         let way = group
-            .filter(|_| mode == Mode::Cluster || leader.is_none())
+            .filter(|_| {
+                mode == Mode::Cluster
+                    || leader.is_none() && !flight.has_waited(LEADERLESS_MILLIS, now)
+            })
             .and_then(|group| self.way_round(group, leader, flight, now));
         let destination = group.and_then(|group| match (mode, leader) {
             (_, Some(leader)) if leader == self.shared.node => Some(Destination::Here(group)),

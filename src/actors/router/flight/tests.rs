@@ -243,6 +243,11 @@ fn on_the_cluster_port_a_unit_waits_for_a_leader_and_is_told_where_it_is() {
         assert_eq!(place(unit), to_leader, "a copy that went through another node may be done");
 
         led_by(None);
+        let (_ticket, unit) = submit();
+        forward(&router, unit);
+        router.answered(vec![Answer { unit, outcome: Outcome::Unknown }]);
+        assert!(matches!(place(unit), Place::Waiting(_)), "its number lets it be sent again");
+
         let (ticket, unit) = submit();
         let now = router.shared().mono();
         router.0.borrow_mut().send(unit, MonoMillis(now.0 + LEADERLESS_MILLIS));
@@ -320,18 +325,28 @@ fn who_waits_is_looked_after_between_two_leaders_and_sent_again_when_its_way_is_
         let router = router();
         let command = Command::Words(crate::kv::Words::of_line("BLPOP k 0"));
         let rest = router.wait_for(command, UnixMillis(0), u64::MAX, Mode::Cluster);
-        tokio::time::sleep(std::time::Duration::from_millis(1_200)).await;
-        assert!(router.0.borrow().resting.is_empty() && router.0.borrow().is_looking);
+        assert!(router.0.borrow().resting.is_empty() && router.0.borrow().has_waiting());
 
         let unit = rest.sequel().prelude();
-        {
+        let sent = router.0.borrow().shared.mono();
+        let send = |destination| {
             let mut inner = router.0.borrow_mut();
-            let place = Place::Sent(Destination::Through(NodeId(3)), inner.shared.mono());
             let flight = inner.flights.get_mut(&unit).unwrap();
-            (flight.place, flight.asked) = (place, Some(NodeId(2)));
+            (flight.place, flight.asked) = (Place::Sent(destination, sent), Some(NodeId(2)));
             inner.rest(&[unit]);
-        }
+        };
+        let rests_after = |millis| {
+            router.0.borrow_mut().look_at_resting(MonoMillis(sent.0 + millis));
+            router.0.borrow().resting.contains_key(&unit)
+        };
+        send(Destination::Through(NodeId(3)));
+        assert!(rests_after(timeout_millis()) && !rests_after(timeout_millis() + 1));
+
+        send(Destination::Through(NodeId(3)));
         router.disconnected(NodeId(3));
         assert!(matches!(router.0.borrow().flights[&unit].place, Place::Waiting(_)));
+
+        send(Destination::Peer(NodeId(2)));
+        assert!(rests_after(timeout_millis() + 1), "the leader itself keeps it");
     });
 }
