@@ -90,6 +90,8 @@ impl Nodes {
             match timeout_at(until, trying.join_next()).await {
                 Ok(Some(Ok((node, Ok(_))))) => {
                     self.current.store(node, Relaxed);
+                    // Else one that is to be avoided wins each time, by the connection that it has.
+                    trying.detach_all();
                     return Ok(node);
                 }
                 Ok(Some(Ok((_, Err(error))))) => errors.push(error),
@@ -125,8 +127,10 @@ fn unreached(errors: &[RequestError], late: Option<String>) -> Unreached {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ids::{BootId, Incarnation, NodeId};
+    use crate::net::test_port::reserved;
     use crate::net::tls::{Role, create_ca, issue};
-    use crate::net::wire::{CloseCode, CloseReason};
+    use crate::net::wire::{CloseCode, CloseReason, Hello, Lane};
 
     #[test]
     fn a_refusal_is_final_only_if_all_refuse_for_good() {
@@ -139,6 +143,44 @@ mod tests {
         assert!(!unreached(&[wrong.clone(), busy], None).is_final);
         assert!(!unreached(&[wrong], Some("late".into())).is_final);
         assert!(!unreached(&[], None).is_final);
+    }
+
+    struct Mute;
+
+    impl quic::Inbound for Mute {
+        fn admit(&self, _: &Hello) -> Result<(), CloseReason> {
+            Ok(())
+        }
+        fn connected(&self, _: NodeId, _: &Hello, _: u16) {}
+        fn frames(&self, _: NodeId, _: Lane, _: Vec<Bytes>) {}
+        fn disconnected(&self, _: NodeId, _: &str) {}
+        fn request(&self, _: quic::Requester, _: Bytes, _: quic::Responder) {}
+    }
+
+    #[tokio::test]
+    async fn a_node_that_is_slow_to_connect_to_is_dialed_on_for_the_next_try() {
+        let dir = tempfile::tempdir().unwrap();
+        create_ca(dir.path()).unwrap();
+        let [client, node] = [Role::Client, Role::Node(NodeId(1))].map(|role| {
+            issue(dir.path(), role, dir.path()).unwrap();
+            Identity::load(dir.path(), role).unwrap()
+        });
+        let bind = |at| {
+            let (incarnation, boot, secret) =
+                (Incarnation(1), BootId(1), quic::NodeSecret([7; 32]));
+            let own = quic::Node { cluster: None, incarnation, boot, secret };
+            quic::Endpoint::bind(at, &node, own, quic::Options::default(), Arc::new(Mute)).unwrap()
+        };
+        let addresses = [reserved(), reserved()];
+        let nodes = Nodes::new(addresses.map(|at| at.to_string()).into(), &client, 0).unwrap();
+        let (_avoided, within) = (bind(addresses[0]), Duration::from_secs(8));
+        assert_eq!(nodes.choose(Some(0), within).await, Ok(0), "there is no other");
+        let (other, begun) = (bind(addresses[1]), Instant::now());
+        while other.stats().clients_connected.get() == 0 {
+            assert!(begun.elapsed() < within, "that dial was given up");
+            tokio::time::sleep(Duration::from_millis(5)).await;
+        }
+        assert_eq!(nodes.choose(Some(0), within).await, Ok(1));
     }
 
     #[tokio::test]
