@@ -176,6 +176,11 @@ impl<S: ApplySink> Applier<S> {
         self.overlay.forget_removed();
     }
 
+    /// The time, by the clock that its sink has.
+    pub(super) fn clock(&mut self) -> MonoMillis {
+        self.sink.clock()
+    }
+
     /// When to be called again even if nothing comes in, milliseconds.
     #[must_use]
     pub fn wait_millis(&self, now: MonoMillis) -> Option<u64> {

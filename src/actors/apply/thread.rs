@@ -6,11 +6,10 @@ use crate::actors::supervision::guarded;
 use crate::ids::{Generation, GroupId};
 use crate::raft::Membership;
 use crate::rows::RowGeneration;
-use crate::time::MonoMillis;
 use std::io;
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 /// So many commands may wait for the thread without waking it.
 const UNHURRIED_MAX: usize = 32;
@@ -136,16 +135,15 @@ impl ApplyThread {
         mut applier: Applier<S>,
         inbox: ApplyInbox,
     ) -> io::Result<Self> {
-        let (own, start) = (inbox.clone(), Instant::now());
-        let now =
-            move || MonoMillis(u64::try_from(start.elapsed().as_millis()).unwrap_or(u64::MAX));
+        let own = inbox.clone();
         let thread = std::thread::Builder::new().name("apply".into()).spawn(move || {
             let ended = guarded(|| {
                 loop {
-                    let wait = applier.wait_millis(now()).map(Duration::from_millis);
-                    let commands = own.take(wait);
+                    let now = applier.clock();
+                    let commands = own.take(applier.wait_millis(now).map(Duration::from_millis));
                     let stop = commands.iter().any(|command| matches!(command, ApplyCommand::Stop));
-                    applier.turn(commands, now());
+                    let now = applier.clock();
+                    applier.turn(commands, now);
                     if stop {
                         applier.finish();
                         return;
