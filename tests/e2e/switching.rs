@@ -15,7 +15,7 @@ use crate::redis_random::command;
 use crate::reply::Reply;
 use crate::resp::Client;
 use crate::stop::Stop;
-use crate::talk::until;
+use crate::talk::{says, until};
 use crate::{ctl, gate, process};
 
 /// It waits for no further replicas before it makes a dump.
@@ -162,7 +162,7 @@ fn a_replica_is_followed_and_what_is_refused_is_made_up_for() {
     // The master says SELECT to a new replica, and then no more.
     is_copied(&mut theirs, "selected");
     let cluster = Cluster::start();
-    let (import, _) = follow(&cluster, &replica);
+    let (mut import, _) = follow(&cluster, &replica);
     // More than an entry may write, and a removal behind it; then keys of two groups.
     theirs.line("MULTI");
     for _ in 0..40 {
@@ -175,7 +175,18 @@ fn a_replica_is_followed_and_what_is_refused_is_made_up_for() {
         theirs.line(line);
     }
     is_copied(&mut theirs, "written");
+    // The last write comes while the replica is cut off.
+    let mut admin = client(&replica.address);
+    says(&mut admin, "CONFIG SET masterauth wrong", "+OK");
+    says(&mut theirs, "CLIENT KILL TYPE replica", ":1");
+    says(&mut theirs, "SET last 1", "+OK");
+    until("it has noticed", || {
+        admin.line("INFO").text().contains("link_status:down").then_some(())
+    });
     process::signal(import.id(), Signal::SIGINT);
+    let mut said = BufReader::new(import.stderr.as_mut().expect("it is piped")).lines();
+    assert!(said.any(|line| line.expect("text").contains("has lost its master")));
+    assert!(admin.command(&["CONFIG", "SET", "masterauth", ""]).is_ok());
     let output = import.wait_with_output().expect("it ends");
     assert!(output.status.success(), "{}", text(&output));
     assert!(text(&output).contains("2 keys may differ"), "{}", text(&output));

@@ -10,6 +10,7 @@ mod carry;
 mod compare;
 mod copy;
 mod portions;
+mod position;
 mod receive;
 mod rewritten;
 mod spool;
@@ -27,24 +28,24 @@ use carry::carry;
 use compare::compare;
 use eraft::client::Client;
 use eraft::database::split;
-use eraft::kv::{Command, Reply, ReplyError};
+use eraft::kv::{Command, ReplyError};
 use eraft::limits::{BUCKETS, VALUE_BYTES_MAX};
 use eraft::net::resp::{Decoder, Limits};
 use eraft::report::table::bytes;
 use eraft::shard::Bounds;
 use eraft::text::{Lines, printable};
+use position::Position;
 use receive::{Received, receive};
 use serde_json::json;
 use spool::Spool;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use stream::{Round, Stream};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
-use upstream::Upstream;
 
 const CHUNK_BYTES: usize = 256 * 1024;
 /// Between two looks whether more has come.
@@ -73,15 +74,18 @@ pub(crate) async fn run(
              since an earlier import: after one that broke off, remove its keys first",
         );
     }
-    if !once {
-        // The end needs it, and by then the application stands still.
-        offset(address).await?;
+    // The end needs it, and by then the application stands still.
+    if !once && Position::of(address).await?.is_replica {
+        say(
+            "this Redis is a replica: only what has reached it when the import is ended comes here. Before that, \
+             compare `master_repl_offset` in its INFO with its master's",
+        );
     }
     let received = Arc::new(Received {
         spool: Spool::new()
             .map_err(|error| Trouble::new(format!("cannot make a file: {error}")))?,
         bytes: AtomicU64::new(0),
-        start: AtomicU64::new(0),
+        start: OnceLock::new(),
         is_over: AtomicBool::new(false),
     });
     let (sender, dump) = oneshot::channel();
@@ -116,15 +120,16 @@ pub(crate) async fn run(
         commands: 0,
         refused: 0,
         missed: 0,
+        is_cut_off: false,
     };
     let done = following.follow(address, &mut receiving).await;
     received.is_over.store(true, Relaxed);
     done.map_err(broken_off)?;
     following.copy_lapsed(address).await.map_err(broken_off)?;
-    let Following { commands, refused, .. } = following;
+    let Following { commands, refused, is_cut_off, .. } = following;
     if reach.json {
         print_json(&json!({ "keys": counts.written, "commands": commands, "refused": refused }))?;
-    } else if refused > 0 || counts.answer().is_err() {
+    } else if refused > 0 || is_cut_off || counts.answer().is_err() {
         print(format!("{commands} commands followed"))?;
     } else {
         print(format!(
@@ -136,22 +141,13 @@ pub(crate) async fn run(
             "{refused} commands were refused: their keys may differ"
         )));
     }
+    if is_cut_off {
+        return Err(Trouble::new(format!(
+            "{}; all that it has is here",
+            Position::cut_off(address)
+        )));
+    }
     counts.answer()
-}
-
-/// How far that Redis is now.
-async fn offset(address: &Address) -> Result<u64, Trouble> {
-    let address = address.clone();
-    let asking = spawn_blocking(move || {
-        let mut upstream = Upstream::connect(&address)?;
-        let info = upstream.ask(&[b"INFO", b"replication"])?;
-        let Reply::Bulk(text) = info else { return Err(upstream.trouble("it has no INFO")) };
-        let text = String::from_utf8_lossy(&text).into_owned();
-        let line = text.lines().find_map(|line| line.strip_prefix("master_repl_offset:"));
-        let offset = line.and_then(|offset| offset.trim().parse::<u64>().ok());
-        offset.ok_or_else(|| upstream.trouble("it does not say how far it is"))
-    });
-    asking.await.map_err(|error| Trouble::new(error.to_string()))?
 }
 
 /// As far as the nodes that answer know.
@@ -202,6 +198,8 @@ struct Following {
     refused: u64,
     /// And those whose keys are copied anew.
     missed: u64,
+    /// It was a replica without its master at the end.
+    is_cut_off: bool,
 }
 
 impl Following {
@@ -278,8 +276,17 @@ impl Following {
     }
 
     /// Bytes of commands that that Redis has sent, or is about to.
-    async fn end(&self, address: &Address) -> Result<u64, Trouble> {
-        Ok(offset(address).await?.saturating_sub(self.received.start.load(Relaxed)))
+    async fn end(&mut self, address: &Address) -> Result<u64, Trouble> {
+        say("ending, once everything is here that was written there");
+        let (history, start) = self.received.start.get().expect("it comes before the dump");
+        let last = Position::last(address).await?;
+        if last.history.is_some_and(|other| other != *history) {
+            return Err(Trouble::new(format!(
+                "{address} is not the Redis any more that was followed"
+            )));
+        }
+        self.is_cut_off = last.is_cut_off;
+        Ok(last.offset.saturating_sub(*start))
     }
 
     /// Carries out what has come; how many bytes that were.

@@ -10,8 +10,8 @@ use eraft::rdb::{DumpFile, RdbError};
 use eraft::report::table::bytes;
 use std::fs::File;
 use std::io::{self, Seek, Write};
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
@@ -24,8 +24,8 @@ const WAIT: Duration = Duration::from_millis(200);
 pub(super) struct Received {
     pub(super) spool: Spool,
     pub(super) bytes: AtomicU64,
-    /// The offset at which the dump was taken, by Redis' count.
-    pub(super) start: AtomicU64,
+    /// The history and the offset at which the dump was taken, by Redis' count.
+    pub(super) start: OnceLock<(String, u64)>,
     /// Nobody wants any more.
     pub(super) is_over: AtomicBool,
 }
@@ -52,11 +52,14 @@ pub(super) fn receive(
     say("it is asked for a dump, which it may take some seconds to begin");
     // Empty lines may come first, while it waits for other replicas or for another dump to end.
     let answer = upstream.line()?;
-    let start = answer.strip_prefix("+FULLRESYNC ").and_then(|rest| rest.split(' ').nth(1));
-    let Some(start) = start.and_then(|start| start.parse().ok()) else {
+    let start = answer.strip_prefix("+FULLRESYNC ").and_then(|rest| {
+        let mut words = rest.split(' ');
+        Some((words.next()?.to_owned(), words.next()?.parse().ok()?))
+    });
+    let Some(start) = start else {
         return Err(upstream.trouble(format_args!("it answers PSYNC with {answer}")));
     };
-    received.start.store(start, Relaxed);
+    let (_, start) = *received.start.get_or_init(|| start);
     let file = take_dump(&mut upstream)?;
     let database = stream_database(&file);
     let database = database.map_err(|why| upstream.trouble(format_args!("its dump: {why}")))?;

@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 const REPLY_BYTES_MAX: usize = 1024 * 1024 * 1024;
 const CHUNK_BYTES: usize = 256 * 1024;
 /// Redis says something at least every ten seconds.
-const SILENCE: Duration = Duration::from_secs(60);
+pub(super) const SILENCE: Duration = Duration::from_secs(60);
 
 /// See the module's first lines.
 pub(super) struct Upstream {
