@@ -40,6 +40,10 @@ impl Comparisons {
         known.map_or(Comparison::Ahead, |(_, comparison)| comparison.clone())
     }
 
+    pub(crate) fn has_begun(&self, group: GroupId, name: u64) -> bool {
+        self.get(group, name) != Comparison::Ahead
+    }
+
     pub(crate) fn set(&self, group: GroupId, name: u64, comparison: Comparison) {
         let mut known = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
         known.insert(group, (name, comparison));

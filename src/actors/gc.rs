@@ -147,7 +147,7 @@ impl Gc {
         let below = |low, enough, is_below| free < if is_below { enough } else { low };
         let room = if below(NOTHING_BYTES, NOTHING_BYTES / 4 * 5, self.room == Room::None) {
             Room::None
-        } else if below(FULL_BYTES, FULL_BYTES / 2 * 3, self.room >= Room::Little) {
+        } else if below(FULL_BYTES, limits::DISK_RELIEVED_BYTES, self.room >= Room::Little) {
             Room::Little
         } else if below(limits::DISK_LOW_BYTES, ROOMY_BYTES, self.is_low()) {
             Room::Low

@@ -92,9 +92,12 @@ fn invalidate(shared: &Shared, group: GroupId, index: Index, keys: Option<&[Byte
 /// Whether a replica here applies what its group commits.
 pub(super) fn keeps_up(shared: &Shared, board: &Board) -> bool {
     let is_led = || board.leader().is_some_and(|node| !shared.is_mute(node));
-    // It applies nothing that its own disk has not synced.
-    let is_stopped = board.failed.load(Relaxed) || shared.health().stuck;
-    (board.leads() || board.fresh.load(Relaxed) && is_led()) && !is_stopped
+    let health = shared.health();
+    // It applies nothing that its own disk has not synced, or has no room for.
+    let is_stopped = board.failed.load(Relaxed) || health.stuck;
+    let is_behind =
+        !board.fresh.load(Relaxed) || board.lags.load(Relaxed) || health.append_max.is_some();
+    (board.leads() || !is_behind && is_led()) && !is_stopped
 }
 
 /// A peer's ports have said something.

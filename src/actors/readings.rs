@@ -10,6 +10,7 @@ use crate::actors::group::event::ReplyTo;
 use crate::actors::supervision::guarded;
 use crate::actors::viewed::Viewed;
 use crate::codec;
+use crate::ids::BootId;
 use crate::kv::flow::{Head, Hearer, Told};
 use crate::kv::{Machine, Reply};
 use crate::net::message::{Answer, Outcome, Piece, UnitId, Wanted};
@@ -39,9 +40,13 @@ const PATIENCE: Duration = Duration::from_secs(75);
 /// Brings an answer on its way.
 pub(super) type Tell = Arc<dyn Fn(ReplyTo, Answer) + Send + Sync>;
 
+/// The process of an asker at another node, unless that is lost.
+pub(super) type Life = Box<dyn Fn(ReplyTo) -> Option<BootId> + Send>;
+
 /// The long replies of one apply thread's groups.
 pub(super) struct Readings {
     tell: Tell,
+    life: Life,
     open: Arc<Mutex<BTreeMap<u64, Arc<Reading>>>>,
 }
 
@@ -61,6 +66,8 @@ struct Pieces {
     /// Who waits for which one, since when.
     asker: Option<(u32, (ReplyTo, UnitId), Instant)>,
     asked: Instant,
+    /// Who has asked last, if at another node, and its process.
+    owner: Option<(ReplyTo, BootId)>,
     is_wanted: bool,
 }
 
@@ -78,8 +85,8 @@ fn piece(piece: &Piece) -> Outcome {
 
 impl Readings {
     /// None yet; answers go this way.
-    pub(super) fn new(tell: Tell) -> Self {
-        Self { tell, open: Arc::default() }
+    pub(super) fn new(tell: Tell, life: Life) -> Self {
+        Self { tell, life, open: Arc::default() }
     }
 
     /// A piece is wanted: it is answered as soon as it is there. What this answers has to be called with a view.
@@ -97,8 +104,9 @@ impl Readings {
             answer(&self.tell, asker, Outcome::Done(vec![Reply::Ok]));
             return None;
         };
+        let life = (self.life)(asker.0);
         if let Some(reading) = open.get(&wanted.reply) {
-            reading.ask(number, asker);
+            reading.ask(number, asker, life);
             return None;
         }
         if number > 0 {
@@ -106,11 +114,17 @@ impl Readings {
             return None;
         }
         if open.len() >= READERS_MAX {
+            // A node that dies does not say that it wants no more.
+            let is_orphan = |reading: &&Arc<Reading>| {
+                let owner = lock(&reading.pieces).owner;
+                owner.is_some_and(|(asker, life)| (self.life)(asker) != Some(life))
+            };
+            open.values().filter(is_orphan).for_each(|reading| reading.end());
             answer(&self.tell, asker, piece(&Piece::Later));
             return None;
         }
         let reading = Arc::new(Reading::new(self.tell.clone()));
-        reading.ask(number, asker);
+        reading.ask(number, asker, life);
         open.insert(wanted.reply, reading.clone());
         let all = self.open.clone();
         Some(Box::new(move |view| {
@@ -139,6 +153,7 @@ impl Reading {
             ready: VecDeque::new(),
             asker: None,
             asked: Instant::now(),
+            owner: None,
             is_wanted: true,
         };
         let mark = RandomState::new().hash_one(()).cast_signed();
@@ -146,12 +161,12 @@ impl Reading {
     }
 
     /// Those before this one have come.
-    fn ask(&self, number: u32, asker: (ReplyTo, UnitId)) {
+    fn ask(&self, number: u32, asker: (ReplyTo, UnitId), life: Option<BootId>) {
         let mut pieces = lock(&self.pieces);
         while pieces.first < number && pieces.ready.pop_front().is_some() {
             pieces.first += 1;
         }
-        pieces.asked = Instant::now();
+        (pieces.asked, pieces.owner) = (Instant::now(), life.map(|life| (asker.0, life)));
         pieces.asker = Some((number, asker, pieces.asked));
         self.serve(&mut pieces);
         drop(pieces);
@@ -332,6 +347,8 @@ mod tests {
     struct Client {
         readings: Readings,
         heard: Receiver<Answer>,
+        life: Arc<Mutex<Option<BootId>>>,
+        reply: u64,
     }
 
     impl Client {
@@ -339,11 +356,14 @@ mod tests {
             let (send, heard) = channel();
             let send = Mutex::new(send);
             let tell = move |_, answer| drop(lock(&send).send(answer));
-            Self { readings: Readings::new(Arc::new(tell)), heard }
+            let life = Arc::new(Mutex::new(Some(BootId(1))));
+            let told = life.clone();
+            let readings = Readings::new(Arc::new(tell), Box::new(move |_| *lock(&told)));
+            Self { readings, heard, life, reply: 0 }
         }
 
         fn ask(&self, store: &ModelStore, line: &[&str], number: Option<u32>) -> Vec<Reply> {
-            let wanted = Wanted { reply: 5, words: words(line), number };
+            let wanted = Wanted { reply: self.reply, words: words(line), number };
             if let Some(begin) = self.readings.ask(ASKER, SOURCE, wanted) {
                 begin(store.view());
             }
@@ -387,6 +407,22 @@ mod tests {
         let [one, other] = [Client::new(), Client::new()]
             .map(|client| [0, 1].map(|number| client.ask(&store, &line, Some(number)).remove(0)));
         assert!(one[0] == one[1] && other[0] == other[1] && one != other, "{one:?}, {other:?}");
+    }
+
+    #[test]
+    fn readers_for_a_process_that_is_gone_make_room() {
+        let (store, line) = (store(10), ["LRANGE", "list", "0", "-1"]);
+        let mut client = Client::new();
+        for reply in 0..=READERS_MAX {
+            client.reply = reply as u64;
+            assert_eq!(client.piece(&store, &line, 0) == Piece::Later, reply == READERS_MAX);
+        }
+        *lock(&client.life) = Some(BootId(2));
+        let begun = Instant::now();
+        while client.piece(&store, &line, 0) == Piece::Later {
+            assert!(begun.elapsed() < PATIENCE / 2, "they wait for their time to end");
+            std::thread::yield_now();
+        }
     }
 
     #[test]

@@ -340,8 +340,13 @@ impl NodeSink {
         fatal: Fatal,
     ) -> Self {
         let (waiting, metrics) = (VecDeque::new(), ApplyMetrics::new());
-        let askers = shared.clone();
-        let readings = Readings::new(Arc::new(move |to, answer| askers.deliver(to, vec![answer])));
+        let (askers, nodes) = (shared.clone(), shared.clone());
+        let life = move |asker| {
+            let (ReplyTo::Node(node), health) = (asker, nodes.health()) else { return None };
+            health.boot(node).filter(|_| !health.is_lost(node))
+        };
+        let tell = move |to, answer| askers.deliver(to, vec![answer]);
+        let readings = Readings::new(Arc::new(tell), Box::new(life));
         Self {
             shared,
             state,
@@ -359,6 +364,8 @@ impl NodeSink {
 impl ApplySink for NodeSink {
     fn moment(&mut self, source: Source, index: Index, moment: Moment) -> Option<OnView> {
         match moment {
+            // A request that was sent twice has become two entries: all replicas go by the first.
+            Moment::Compare(name) if self.shared.comparisons.has_begun(source.group, name) => None,
             Moment::Compare(name) => Some(comparing::compare(&self.shared, source, index, name)),
             Moment::Save(name, node) => {
                 (node == self.shared.node).then(|| saving::save(&self.shared, source, name))

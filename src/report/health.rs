@@ -8,7 +8,7 @@
 
 use super::said::Said;
 use crate::ids::{GroupId, NodeId};
-use crate::limits::PROMOTION_LAG_MAX;
+use crate::limits::{DISK_RELIEVED_BYTES, PROMOTION_LAG_MAX};
 use crate::net::message::{GroupStatus, NodeStatus};
 use crate::raft::quorum::majority;
 use crate::shard::Table;
@@ -271,10 +271,9 @@ impl<'a> Health<'a> {
         if others.is_empty() {
             return Some("has no other replica".into());
         }
-        // The disk may be stuck, which a group that sleeps does not show.
-        let is_slow = |one: NodeId| self.nodes.get(&one).is_some_and(|status| status.disk_slow);
-        let slower = |one| (is_slow(one) && !is_slow(node)).then(|| "is on a slow disk".to_owned());
-        let weakness = |one: &NodeId| Some((*one, self.weakness(group, *one).or(slower(*one))?));
+        let weakness = |one: &NodeId| {
+            Some((*one, self.weakness(group, *one).or_else(|| self.worse_disk(*one, node))?))
+        };
         let weak: Vec<(NodeId, String)> = others.iter().filter_map(weakness).collect();
         let (sound, needed) = (others.len() - weak.len(), majority(voters.len()));
         if sound < needed {
@@ -284,11 +283,35 @@ impl<'a> Health<'a> {
                 if weak.is_empty() { String::new() } else { format!(": {}", weak.join(", ")) };
             return Some(format!("would keep {sound} sound replicas, and needs {needed}{weak}"));
         }
+        let is_sound = |one: &NodeId| !weak.iter().any(|(weak, _)| weak == one);
+        let sound: Vec<NodeId> = others.into_iter().filter(is_sound).collect();
+        let reached =
+            |status: &NodeStatus| sound.iter().filter(|one| status.connected.contains(one)).count();
+        if !sound.iter().any(|one| 1 + reached(self.nodes[one]) >= needed) {
+            return Some(format!(
+                "could elect no leader: {} do not reach each other",
+                names(&sound)
+            ));
+        }
         let has_room = |one: &NodeId| self.nodes.get(one).is_some_and(|status| !status.disk_low);
-        let is_sound = |one: &&NodeId| !weak.iter().any(|(weak, _)| weak == *one);
-        let others_have_room = others.iter().filter(is_sound).any(has_room);
-        (has_room(&node) && !others_have_room)
+        (has_room(&node) && !sound.iter().any(has_room))
             .then(|| "would refuse writes: the disks of its other replicas are nearly full".into())
+    }
+
+    /// What is wrong with the disk of one node and not of another. A group that sleeps does not show it.
+    fn worse_disk(&self, one: NodeId, other: NodeId) -> Option<String> {
+        let is_worse = |is_bad: fn(&NodeStatus) -> bool| {
+            [one, other].map(|node| self.nodes.get(&node).is_some_and(|it| is_bad(it)))
+                == [true, false]
+        };
+        if is_worse(|status| status.disk_slow) {
+            Some("is on a slow disk".into())
+        } else if is_worse(|status| status.disk_low && status.disk_free_bytes < DISK_RELIEVED_BYTES)
+        {
+            Some("is on a full disk".into())
+        } else {
+            None
+        }
     }
 }
 
@@ -512,10 +535,20 @@ mod tests {
     #[test]
     fn full_disks_are_told_and_do_not_take_over() {
         let mut said = whole();
+        (1..=3).for_each(|node| status(&mut said, node).disk_free_bytes = DISK_RELIEVED_BYTES);
         status(&mut said, 2).disk_low = true;
         assert!(problems(&said)[0].starts_with("node 2: its disk is nearly full"));
         assert_eq!(can_stop(&said), [true; 3]);
         status(&mut said, 3).disk_low = true;
+        assert_eq!(can_stop(&said), [false, true, true]);
+        status(&mut said, 3).disk_free_bytes -= 1;
+        assert_eq!(can_stop(&said), [false, false, true], "that one takes no entries");
+    }
+
+    #[test]
+    fn followers_that_do_not_reach_each_other_need_their_leader() {
+        let mut said = whole();
+        (2..=3).for_each(|node| status(&mut said, node).connected = vec![NodeId(1)]);
         assert_eq!(can_stop(&said), [false, true, true]);
     }
 }

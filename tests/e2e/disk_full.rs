@@ -16,7 +16,8 @@ use crate::outside;
 use crate::reply::Reply;
 use crate::resp::{Client, request};
 use crate::scale;
-use crate::talk::until;
+use crate::talk::{says, until};
+use crate::tracking::Cache;
 
 const MIB: u32 = 3072;
 
@@ -213,6 +214,11 @@ fn a_node_with_less_room_than_the_others_stays_up_and_holds_up_nobody() {
         group.replicas.iter().any(|one| one.node == 3 && one.applied < group.commit())
     };
     assert!(status.groups.iter().any(behind), "all of it fitted: {status:?}");
+    // Its clients hear of changes that its replica does not apply.
+    says(&mut client, "SET k first", "+OK");
+    let mut cache = Cache::new(cluster.client(3), "");
+    says(&mut client, "SET k second", "+OK");
+    cache.comes_to("second");
 
     small.resize(3072);
     cluster.wait_until_whole(Duration::from_secs(60));

@@ -8,14 +8,14 @@ use crate::talk::{next, says, until};
 use crate::tracer::Tracer;
 
 /// A client that keeps a copy of `k`.
-struct Cache {
+pub(crate) struct Cache {
     client: Client,
     /// How often it was told of that key by name.
     named: usize,
 }
 
 impl Cache {
-    fn new(mut client: Client, mode: &str) -> Self {
+    pub(crate) fn new(mut client: Client, mode: &str) -> Self {
         client.line("HELLO 3");
         says(&mut client, &format!("CLIENT TRACKING ON{mode}"), "+OK");
         let mut cache = Self { client, named: 0 };
@@ -34,7 +34,7 @@ impl Cache {
     }
 
     /// It reads only when it is told to.
-    fn comes_to(&mut self, value: &str) {
+    pub(crate) fn comes_to(&mut self, value: &str) {
         loop {
             let told = next(&mut self.client);
             assert!(told.contains("invalidate"), "{told}");

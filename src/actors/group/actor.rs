@@ -23,7 +23,7 @@ use crate::actors::apply::Failure;
 use crate::actors::metrics::GroupMetrics;
 use crate::actors::outbox::Outbox;
 use crate::actors::supervision::{Panicked, Restarts, guarded, guarded_future};
-use crate::ids::{Era, Generation, Incarnation, NodeId};
+use crate::ids::{Era, Generation, Incarnation, Index, NodeId};
 use crate::limits;
 use crate::net::message::{Answer, Outcome, Refusal};
 use crate::net::seldom::Seldom;
@@ -69,6 +69,8 @@ pub struct GroupActor {
     contradictions: Seldom,
     /// A snapshot came while the disk was nearly full.
     pub(super) snapshots_without_room: Seldom,
+    /// How far the snapshot reaches that was offered last.
+    pub(super) offered: Index,
     /// When peers of an earlier era were last told so.
     pub(super) told_era: BTreeMap<NodeId, MonoMillis>,
 }
@@ -99,6 +101,7 @@ impl GroupActor {
             heard_era: None,
             contradictions: Seldom::default(),
             snapshots_without_room: Seldom::default(),
+            offered: Index(0),
             told_era: BTreeMap::new(),
         }
     }
@@ -164,7 +167,7 @@ impl GroupActor {
         // Nobody speaks for it before all that is known, and the poller looks when a lead is published.
         self.seed.board.set_disk(core.disk);
         self.publish(core.driver.lead());
-        self.core = Some(core);
+        (self.core, self.offered) = (Some(core), Index(0));
         self.abandon_snapshots();
         self.median = None;
         if let Some(era) = self.heard_era.take() {
@@ -360,6 +363,8 @@ impl GroupActor {
             Ok(()) => {
                 let observes = self.core.as_ref().is_some_and(|core| core.driver.can_observe());
                 self.seed.board.set_observes(observes);
+                let lags = self.core.as_ref().is_some_and(|core| core.driver.lacks(self.offered));
+                self.seed.board.lags.store(lags, Relaxed);
                 if let Some(is_fresh) = self.core.as_mut().and_then(|core| core.driver.is_fresh()) {
                     self.seed.board.fresh.store(is_fresh, Relaxed);
                 }

@@ -406,6 +406,12 @@ impl Driver {
         Some(is_fresh && self.raft.membership().is_voter(self.node))
     }
 
+    /// Whether this entry is yet to be applied here.
+    #[must_use]
+    pub fn lacks(&self, index: Index) -> bool {
+        self.raft.applied_index() < index
+    }
+
     /// Whether [`Event::Measure`] would be of use.
     #[must_use]
     pub fn wants_measure(&self) -> bool {
@@ -445,6 +451,7 @@ impl Driver {
     fn tick(&mut self, now: Now, out: &mut Effects) {
         if !self.raft.is_quiet() {
             self.raft.tick();
+            self.neighbours.ticked(&mut self.raft);
             self.ticked_at = Some(now.mono);
         }
         if self.raft.is_observer() && self.reads.have_waited(self.handed_over, now.mono) {

@@ -21,6 +21,8 @@ const FIRST_TICKS: u32 = 2;
 /// Ticks between the candidacies of two followers of one lost leader, besides what all of them are spread
 /// over: enough for an election, so that they do not split the votes.
 const TURN_TICKS: u32 = 6;
+/// Ticks without a word of a leader after which the silence of its node counts.
+const SILENT_TICKS: u32 = limits::ELECTION_TICKS / 2;
 
 /// See the module's first lines.
 #[derive(Debug)]
@@ -28,18 +30,21 @@ pub(super) struct Neighbours {
     group: GroupId,
     own: NodeId,
     health: Arc<Health>,
+    /// Over so many ticks the elections of this and other groups may be spread.
+    spread_ticks: u32,
 }
 
 impl Neighbours {
     /// Nothing is known of anybody yet, so nobody sleeps.
     #[must_use]
     pub(super) fn new(group: GroupId, own: NodeId) -> Self {
-        Self { group, own, health: Arc::default() }
+        Self { group, own, health: Arc::default(), spread_ticks: 1 }
     }
 
     /// The nodes' health has changed; elections of this and other groups may be spread over so many ticks.
     pub(super) fn learn(&mut self, raft: &mut Raft, health: Arc<Health>, spread_ticks: u32) {
         let old = std::mem::replace(&mut self.health, health);
+        self.spread_ticks = spread_ticks;
         raft.set_unfit(self.unfit());
         raft.set_append_max(self.health.append_max);
         let alone = raft.membership().everyone() == [self.own];
@@ -63,10 +68,21 @@ impl Neighbours {
         } else if let Some(leader) = raft.leader() {
             let is_gone = restarted(&self.health, leader);
             // While the leader is heard, its node's silence means nothing.
-            let is_silent = raft.is_quiet() || raft.silent_ticks() >= limits::ELECTION_TICKS / 2;
+            let is_silent = raft.is_quiet() || raft.silent_ticks() >= SILENT_TICKS;
             if is_gone || (self.health.is_lost(leader) && is_silent) {
                 raft.leader_lost(self.turn(raft, leader, spread_ticks));
             }
+        }
+    }
+
+    /// To be called after each tick of the replica: the leader's node may have been lost while the leader
+    /// still counted as heard, as it does for a follower that has just been woken.
+    pub(super) fn ticked(&self, raft: &mut Raft) {
+        if raft.silent_ticks() == SILENT_TICKS
+            && let Some(leader) = raft.leader()
+            && self.health.is_lost(leader)
+        {
+            raft.leader_lost(self.turn(raft, leader, self.spread_ticks));
         }
     }
 
@@ -235,6 +251,21 @@ mod tests {
         assert_eq!(wait(0, 2), FIRST_TICKS);
         assert_eq!(wait(1, 2), FIRST_TICKS + 2 + TURN_TICKS, "the other one comes first");
         assert_eq!(wait(6, 5), FIRST_TICKS + 3, "many groups are spread");
+    }
+
+    #[test]
+    fn a_follower_that_was_woken_just_before_its_leader_was_lost_takes_its_turn_too() {
+        let (mut neighbours, mut raft) = follower(0);
+        good_night(&neighbours, &mut raft);
+        raft.wake();
+        let lost = health([(LEADER, 1, PeerState::Lost), (OTHER, 1, PeerState::Well)]);
+        neighbours.learn(&mut raft, lost, 1);
+        for _ in 0..SILENT_TICKS {
+            assert_eq!(raft.leader(), Some(LEADER));
+            raft.tick();
+            neighbours.ticked(&mut raft);
+        }
+        assert_eq!(candidacy(&mut raft), FIRST_TICKS);
     }
 
     #[test]

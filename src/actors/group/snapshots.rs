@@ -107,6 +107,7 @@ impl GroupActor {
         if !self.is_of_era(from, era, context) {
             return;
         }
+        self.offered = meta.index;
         if self.seed.shared.disk.low.load(Relaxed) {
             // No answer: the sender asks now and then, until there is room. An earlier snapshot may be
             // what fills the disk.

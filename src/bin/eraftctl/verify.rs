@@ -154,11 +154,10 @@ async fn wait(
                 None => left.push(node),
             }
         }
-        if group == GroupId::CONFIG {
-            for node in behind(&found) {
-                found.insert(node, Err(BEHIND.into()));
-                left.extend((!is_last).then_some(node));
-            }
+        // What was read at two points says nothing.
+        for node in behind(&found) {
+            found.insert(node, Err(BEHIND.into()));
+            left.extend((!is_last).then_some(node));
         }
         if left.is_empty() {
             return Some(found);

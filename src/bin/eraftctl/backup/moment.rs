@@ -5,7 +5,7 @@ use crate::look::{Seen, id};
 use crate::reach::Reach;
 use eraft::ids::{GroupId, NodeId};
 use eraft::limits::PROMOTION_LAG_MAX;
-use eraft::net::message::{AdminRequest, AdminResponse};
+use eraft::net::message::{AdminRequest, AdminResponse, GroupStatus, NodeStatus};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
@@ -85,7 +85,8 @@ fn replicas(seen: &Seen) -> Result<Vec<Replica>, Trouble> {
             let (address, bytes) = (said.0.address.clone(), own.bytes);
             let replica = Replica { group: *group, node, address, bytes, ahead: 0 };
             let reads = reads.get(&node).copied().unwrap_or_default();
-            let keeps_up = newest? - own.applied.0 <= PROMOTION_LAG_MAX;
+            let keeps_up = newest? - own.applied.0 <= PROMOTION_LAG_MAX
+                && (own.role == "leader" || is_fed(status, own));
             Some(((keeps_up, rank, std::cmp::Reverse(reads), own.applied), replica))
         });
         let Some((_, best)) = replicas.max_by_key(|(rank, _)| *rank) else {
@@ -97,4 +98,9 @@ fn replicas(seen: &Seen) -> Result<Vec<Replica>, Trouble> {
         found.push(best);
     }
     Ok(found)
+}
+
+/// Whether a replica that does not lead will get the next entry.
+fn is_fed(node: &NodeStatus, replica: &GroupStatus) -> bool {
+    replica.leader.is_some() && !node.disk_low && !node.disk_slow
 }
