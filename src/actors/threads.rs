@@ -485,8 +485,11 @@ impl ApplySink for NodeSink {
         self.readings.ask(asker, source, wanted)
     }
 
-    fn leases_ended(&mut self, units: usize) {
+    fn leases_ended(&mut self, group: GroupId, units: usize) {
         self.metrics.leases_late.increment(units as u64);
+        if let Some(replica) = self.shared.replica(group).filter(|_| units > 0) {
+            replica.addr.do_send(Event::LeaseLate.into());
+        }
     }
 
     fn worked(&mut self, entries: u64, commands: u64, overlay_bytes: usize) {

@@ -9,7 +9,7 @@
 //! - a leader gives its lead to a preferred voter that is alive and up to date, and pauses for long
 //!   between two attempts.
 //!
-//! Besides, the caller may know replicas that are *unfit* for the moment, because their disks are slow:
+//! Besides, the caller may know replicas that are *unfit* for the moment, such as those on slow disks:
 //! everybody else is preferred to them, whatever the priorities.
 
 use super::message::MessageBody;

@@ -42,6 +42,8 @@ const FREEZE_STEP_BYTES: usize = 512 * 1024;
 const FREEZE_STEP_MILLIS: u64 = 8;
 /// Answers kept back until the sink gets them all together.
 const ANSWERS_MAX: usize = 512;
+/// And for so long while there is more to do, milliseconds.
+const ANSWERS_MILLIS: u64 = 10;
 
 /// See the module's first lines.
 pub struct Applier<S> {
@@ -72,6 +74,8 @@ pub struct Applier<S> {
     holds: bool,
     /// When the present turn began.
     now: MonoMillis,
+    /// When the sink was last told of it.
+    reported_at: MonoMillis,
     answers: Vec<(ReplyTo, Answer)>,
     entries: u64,
     commands: u64,
@@ -148,6 +152,7 @@ impl<S: ApplySink> Applier<S> {
             frozen_at: MonoMillis(0),
             holds: false,
             now: MonoMillis(0),
+            reported_at: MonoMillis(0),
             answers: Vec::new(),
             entries: 0,
             commands: 0,
@@ -157,7 +162,7 @@ impl<S: ApplySink> Applier<S> {
     /// Takes commands in, works off what there is room for, and tells the sink.
     pub fn turn(&mut self, commands: Vec<ApplyCommand>, now: MonoMillis) {
         self.sink.pump();
-        self.now = now;
+        (self.now, self.reported_at) = (now, now);
         self.overlay.share_room(self.has_keys);
         for command in commands {
             match command {
@@ -283,7 +288,7 @@ impl<S: ApplySink> Applier<S> {
                         if !self.apply(group, generation, &entry, &routes) {
                             break;
                         }
-                        if !self.make_room(now) {
+                        if !self.make_room(now) || self.is_late() {
                             break;
                         }
                     }
@@ -311,7 +316,8 @@ impl<S: ApplySink> Applier<S> {
                     }
                 }
             }
-            if self.answers.len() >= ANSWERS_MAX {
+            if self.answers.len() >= ANSWERS_MAX || self.is_late() {
+                self.reported_at = self.sink.clock();
                 self.report();
             }
             if !items.is_empty() && !self.make_room(now) {
@@ -470,6 +476,11 @@ impl<S: ApplySink> Applier<S> {
             }
         }
         changed.into_iter().for_each(|group| self.stir_all(group));
+    }
+
+    /// What is done does not wait for all the long scripts behind it.
+    fn is_late(&mut self) -> bool {
+        self.sink.clock().since(self.reported_at) >= ANSWERS_MILLIS
     }
 
     fn report(&mut self) {

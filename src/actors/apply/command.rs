@@ -286,8 +286,10 @@ pub trait ApplySink: Send {
     }
     /// What was noted while a group's state came to this entry, or was read there; before the answers.
     fn notices(&mut self, _: GroupId, _: Index, _: Notices) {}
-    /// So many units of reads were refused because their lease had ended.
-    fn leases_ended(&mut self, _units: usize) {}
+    /// So many units of reads were refused because their lease had ended: see [`Event::LeaseLate`].
+    ///
+    /// [`Event::LeaseLate`]: crate::actors::group::event::Event::LeaseLate
+    fn leases_ended(&mut self, _: GroupId, _units: usize) {}
     /// Counts for the metrics.
     fn worked(&mut self, entries: u64, commands: u64, overlay_bytes: usize);
 }

@@ -393,6 +393,29 @@ fn a_read_by_lease_is_not_answered_once_the_lease_has_ended() {
 }
 
 #[test]
+fn a_read_that_has_waited_for_seconds_in_one_turn_is_refused() {
+    let mut bench = Bench::on(Arc::new(Flaky::default()));
+    bench.open(ONE).unwrap();
+    bench.ear.0.lock().unwrap().clock = MonoMillis(bench.now + 5_002);
+    for unit in [1, 2] {
+        let (reads, clock) = (vec![read(unit, "k")], UnixMillis(1));
+        bench.work(ONE, vec![ApplyItem::Reads { reads, clock, until: None }]);
+    }
+    let (busy, done) = (Outcome::NotDone(Refusal::Busy), Outcome::Done(vec![Reply::Nil]));
+    assert_eq!(bench.outcomes(), [(1, busy), (2, done)]);
+}
+
+#[test]
+fn what_is_done_is_told_while_a_long_turn_goes_on() {
+    let mut bench = Bench::on(Arc::new(Flaky::default()));
+    bench.open(ONE).unwrap();
+    bench.ear.0.lock().unwrap().applied.clear();
+    bench.ear.0.lock().unwrap().clock = MonoMillis(bench.now + 100);
+    bench.work(ONE, vec![ApplyItem::Entries(vec![set(1, "a"), set(2, "b"), set(3, "c")])]);
+    assert_eq!(bench.ear.0.lock().unwrap().applied, [(ONE, Index(1)), (ONE, Index(3))]);
+}
+
+#[test]
 fn an_entry_that_is_applied_already_is_told_and_skipped() {
     let mut bench = Bench::on(Arc::new(Flaky::default()));
     bench.open(ONE).unwrap();

@@ -363,7 +363,7 @@ impl GroupActor {
             Ok(()) => {
                 let observes = self.core.as_ref().is_some_and(|core| core.driver.can_observe());
                 self.seed.board.set_observes(observes);
-                let lags = self.core.as_ref().is_some_and(|core| core.driver.lacks(self.offered));
+                let lags = self.core.as_ref().is_some_and(|core| core.driver.lags(self.offered));
                 self.seed.board.lags.store(lags, Relaxed);
                 if let Some(is_fresh) = self.core.as_mut().and_then(|core| core.driver.is_fresh()) {
                     self.seed.board.fresh.store(is_fresh, Relaxed);

@@ -16,6 +16,7 @@ mod expiry;
 mod readys;
 mod units;
 
+use super::backlog::Backlog;
 use super::caretaker::Caretaker;
 use super::clock::StampClock;
 use super::event::{
@@ -47,6 +48,8 @@ use std::sync::Arc;
 
 /// How long the leader waits for a tick entry that expires keys before it proposes another.
 const DUE_RETRY_MILLIS: u64 = 1_000;
+/// When a lease has ended before its reads were answered, reads ask a quorum for so long: the next one would end too.
+const LEASE_PAUSE_MILLIS: u64 = limits::REQUEST_TIMEOUT.as_millis() as u64;
 /// So much log a replica keeps even if nobody is known to need it, bytes: a follower that is away for
 /// some seconds finds what it has missed, and so does everybody if this replica leads next.
 const LOG_FLOOR_BYTES: u64 = limits::LOG_KEPT_BYTES_MAX / 4;
@@ -76,6 +79,9 @@ pub struct Driver {
     unsynced: VecDeque<Unsynced>,
     /// The newest entry handed to the apply thread.
     handed_over: Index,
+    backlog: Backlog,
+    /// Until then no read goes by lease.
+    leases_from: MonoMillis,
     next_due: Option<UnixMillis>,
     /// The entry that was applied last has left keys whose time has come.
     is_sweep_cut: bool,
@@ -98,6 +104,8 @@ pub struct Driver {
     passing: Passing,
     /// The term in which this replica was last told by its leader to take over, and by whom.
     given: Option<(Term, NodeId)>,
+    /// Ticks that it has led while it was behind with the entries of the leaders before.
+    burdened_ticks: u32,
     neighbours: Neighbours,
     /// Up to when the core has counted time.
     ticked_at: Option<MonoMillis>,
@@ -157,6 +165,8 @@ impl Driver {
             reads: Reads::default(),
             unsynced: VecDeque::new(),
             handed_over: applied.index,
+            backlog: Backlog::default(),
+            leases_from: MonoMillis(0),
             next_due: applied.next_due,
             is_sweep_cut: false,
             tidying: Tidying::new(applied.has_litter),
@@ -170,6 +180,7 @@ impl Driver {
             stopping: false,
             passing: Passing::No,
             given: None,
+            burdened_ticks: 0,
             neighbours: Neighbours::new(group, node),
             ticked_at: None,
             log: LogSpan::of(sizes),
@@ -303,6 +314,7 @@ impl Driver {
             Event::Peer(disk, messages) => self.step(disk, messages, now, out),
             // The turn sees to it.
             Event::Alarm => {}
+            Event::LeaseLate => self.leases_from = MonoMillis(now.mono.0 + LEASE_PAUSE_MILLIS),
             Event::Units(from, units) => self.take(from, units, now.mono, out),
             Event::Called(calls) => calls.into_iter().for_each(|call| self.line.expect(call)),
             Event::Persisted(generation, number) if generation == self.generation => {
@@ -406,10 +418,10 @@ impl Driver {
         Some(is_fresh && self.raft.membership().is_voter(self.node))
     }
 
-    /// Whether this entry is yet to be applied here.
+    /// Whether entries have waited for seconds to be applied here, or the one at `offered` is not applied yet.
     #[must_use]
-    pub fn lacks(&self, index: Index) -> bool {
-        self.raft.applied_index() < index
+    pub fn lags(&self, offered: Index) -> bool {
+        self.backlog.is_behind() || self.raft.applied_index() < offered
     }
 
     /// Whether [`Event::Measure`] would be of use.
@@ -454,6 +466,7 @@ impl Driver {
             self.neighbours.ticked(&mut self.raft);
             self.ticked_at = Some(now.mono);
         }
+        self.look_at_backlog(now.mono);
         if self.raft.is_observer() && self.reads.have_waited(self.handed_over, now.mono) {
             self.reads.abandon(Refusal::NotLeader(self.lead.leader), &mut out.answers);
         }
@@ -476,6 +489,11 @@ impl Driver {
                 continue;
             }
             let told = (message.body == MessageBody::TimeoutNow).then_some(message.from);
+            if self.backlog.is_behind() && told.is_some_and(|leader| self.neighbours.is_fit(leader))
+            {
+                // Its leader leads on, since it can.
+                continue;
+            }
             match self.raft.step(message) {
                 // It stands for election, in a term of its own.
                 Ok(()) if told.is_some() && self.raft.leader().is_none() => {

@@ -58,6 +58,8 @@ pub enum Event {
     /// Find out whether this replica has everything that its group has now, if that is not known;
     /// see [`super::driver::Driver::is_fresh`].
     Measure,
+    /// A lease has ended before the reads that went by it were answered.
+    LeaseLate,
     /// Messages of one peer, and the disk by which its replica says to be known.
     Peer(Incarnation, Vec<Message>),
     /// Clients' units.

@@ -1,6 +1,7 @@
 //! One replica: the driver that decides, and the actor that carries.
 
 pub mod actor;
+mod backlog;
 pub mod building;
 pub mod caretaker;
 mod clock;

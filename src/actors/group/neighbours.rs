@@ -32,13 +32,15 @@ pub(super) struct Neighbours {
     health: Arc<Health>,
     /// Over so many ticks the elections of this and other groups may be spread.
     spread_ticks: u32,
+    /// The state of this follower is far behind its log.
+    is_behind: bool,
 }
 
 impl Neighbours {
     /// Nothing is known of anybody yet, so nobody sleeps.
     #[must_use]
     pub(super) fn new(group: GroupId, own: NodeId) -> Self {
-        Self { group, own, health: Arc::default(), spread_ticks: 1 }
+        Self { group, own, health: Arc::default(), spread_ticks: 1, is_behind: false }
     }
 
     /// The nodes' health has changed; elections of this and other groups may be spread over so many ticks.
@@ -86,6 +88,23 @@ impl Neighbours {
         }
     }
 
+    /// A follower whose state is far behind its log is no better than one whose disk is slow.
+    pub(super) fn set_behind(&mut self, raft: &mut Raft, is_behind: bool) {
+        if std::mem::replace(&mut self.is_behind, is_behind) != is_behind {
+            raft.set_unfit(self.unfit());
+        }
+    }
+
+    /// Whether nothing is known that speaks against a lead at another node: a bad disk, or that it stops.
+    #[must_use]
+    pub(super) fn is_fit(&self, node: NodeId) -> bool {
+        self.health.peers.get(&node).is_none_or(PeerHealth::can_lead)
+    }
+
+    fn can_lead(&self) -> bool {
+        self.health.can_lead() && !self.is_behind
+    }
+
     /// Whether the disk here keeps its log waiting.
     #[must_use]
     pub(super) fn own_disk_is_slow(&self) -> bool {
@@ -98,11 +117,11 @@ impl Neighbours {
         self.health.is_lost(node)
     }
 
-    /// The nodes whose disks are slow or nearly full.
+    /// The nodes that had better not lead.
     fn unfit(&self) -> Vec<NodeId> {
         let peers = self.health.peers.iter().filter(|(_, peer)| !peer.can_lead());
         let mut unfit: Vec<NodeId> = peers.map(|(node, _)| *node).collect();
-        if !self.health.can_lead() {
+        if !self.can_lead() {
             unfit.push(self.own);
         }
         unfit
@@ -149,7 +168,7 @@ impl Neighbours {
     }
 
     /// When this follower of a lost leader stands for election, ticks from now: one after the other, in
-    /// an order that differs from group to group; whose disk is slow or full comes last.
+    /// an order that differs from group to group; whose disk is slow or full, or who is behind, comes last.
     fn turn(&self, raft: &Raft, leader: NodeId, spread_ticks: u32) -> u32 {
         let voters = raft.membership().everyone();
         let there: Vec<NodeId> = voters
@@ -160,7 +179,7 @@ impl Neighbours {
         let count = there.len().max(1);
         let at = there.iter().position(|&node| node == self.own).unwrap_or(count);
         let first = self.group.0 as usize % count;
-        let behind = if self.health.can_lead() { 0 } else { count };
+        let behind = if self.can_lead() { 0 } else { count };
         let rank = u32::try_from((at + count - first) % count + behind).unwrap_or(u32::MAX);
         let spread = spread_ticks.max(1);
         let pause = rank.saturating_mul(spread.saturating_add(TURN_TICKS));
@@ -266,6 +285,14 @@ mod tests {
             neighbours.ticked(&mut raft);
         }
         assert_eq!(candidacy(&mut raft), FIRST_TICKS);
+    }
+
+    #[test]
+    fn a_follower_that_is_behind_with_its_entries_comes_last() {
+        let (mut neighbours, mut raft) = follower(0);
+        neighbours.set_behind(&mut raft, true);
+        neighbours.lead_ended(&mut raft, LEADER, Term(1));
+        assert!(candidacy(&mut raft) > FIRST_TICKS + 1 + TURN_TICKS);
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! The driver of one of three replicas, of which one other answers everything.
 
+mod backlog;
 mod log;
 mod members;
 mod reads;

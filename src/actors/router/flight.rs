@@ -4,6 +4,7 @@
 
 mod answers;
 mod outlook;
+mod patience;
 mod redirects;
 mod rests;
 mod roundabout;
@@ -75,6 +76,7 @@ struct Inner {
     /// Those that wait for long where they were sent: see `rests`.
     resting: BTreeMap<UnitId, Box<Flight>>,
     is_looking: bool,
+    patience: patience::Patience,
     last_unit: u64,
     outgoing: BTreeMap<Destination, Vec<Unit>>,
     flush_scheduled: bool,
@@ -191,6 +193,7 @@ impl Router {
             flights: BTreeMap::new(),
             resting: BTreeMap::new(),
             is_looking: false,
+            patience: patience::Patience::default(),
             last_unit: UnitId::before_first(worker, mixed(client)),
             outgoing: BTreeMap::new(),
             flush_scheduled: false,

@@ -6,8 +6,13 @@ use crate::actors::group::event::{ConfirmedRead, ReplyTo};
 use crate::actors::supervision::guarded;
 use crate::ids::GroupId;
 use crate::kv::FORESEEN_COMMANDS;
+use crate::limits::REQUEST_TIMEOUT;
 use crate::net::message::{Answer, Outcome, Refusal, Work};
 use crate::time::{MonoMillis, UnixMillis};
+
+/// Reads that have waited for so long within one turn are refused, milliseconds. Who still wants them asks again; those
+/// of clients that have given up would else pile up without end.
+const STALE_MILLIS: u64 = REQUEST_TIMEOUT.as_millis() as u64 / 2;
 
 impl<S: ApplySink> Applier<S> {
     pub(super) fn read(
@@ -35,6 +40,11 @@ impl<S: ApplySink> Applier<S> {
                 }
                 Work::Piece(wanted) => {
                     pieces.push((read.to, read.unit, wanted));
+                    continue;
+                }
+                Work::Keys(_) if self.sink.clock().since(self.now) > STALE_MILLIS => {
+                    let outcome = Outcome::NotDone(Refusal::Busy);
+                    self.answers.push((read.to, Answer { unit: read.unit, outcome }));
                     continue;
                 }
                 _ => {}
@@ -76,7 +86,7 @@ impl<S: ApplySink> Applier<S> {
         }
         if has_ended {
             // By now another may lead, and know better.
-            self.sink.leases_ended(self.answers.len() - first);
+            self.sink.leases_ended(group, self.answers.len() - first);
             for (_, answer) in &mut self.answers[first..] {
                 answer.outcome = Outcome::NotDone(Refusal::NotLeader(None));
             }

@@ -16,6 +16,9 @@ const CARE_MILLIS: u64 = 100;
 /// Reads that ask for somebody who wants to go; clients' reads are numbered from 1.
 const LEAVING: u64 = 1 << 63;
 
+/// Between two offers of the lead by a replica that is behind.
+const OFFER_TICKS: u32 = 10;
+
 impl Driver {
     /// Begins to hand the lead over, unless the heir is silent or behind: units would wait for nothing. Who
     /// wants it asks again.
@@ -26,6 +29,31 @@ impl Driver {
         let was_held = self.raft.hurry(to);
         if could_lead(&self.raft.status(), to, was_held) {
             self.passing = Passing::Finishing { to, since: now };
+        }
+    }
+
+    /// A tick: a replica whose state is far behind its log stands for election last. If it leads all the same, because
+    /// its log was the longest, it offers the lead to one voter after the other; who is behind too declines.
+    pub(super) fn look_at_backlog(&mut self, now: MonoMillis) {
+        let (leads, applied) = (self.raft.is_leader(), self.raft.applied_index());
+        let due = if leads { self.raft.last_index() } else { self.raft.commit_index() };
+        self.backlog.tick(due, applied);
+        let is_behind = self.backlog.is_behind();
+        self.neighbours.set_behind(&mut self.raft, is_behind && !leads);
+        if !(leads && is_behind && applied < self.inherited) {
+            self.burdened_ticks = 0;
+            return;
+        }
+        self.burdened_ticks += 1;
+        if self.burdened_ticks.is_multiple_of(OFFER_TICKS) {
+            let membership = self.raft.membership();
+            let mut others = membership.everyone();
+            others.retain(|node| *node != self.node && membership.is_voter(*node));
+            others.retain(|node| self.neighbours.is_fit(*node));
+            let turn = (self.burdened_ticks / OFFER_TICKS) as usize;
+            if let Some(at) = turn.checked_rem(others.len()) {
+                self.transfer(others[at], now);
+            }
         }
     }
 

@@ -161,6 +161,11 @@ impl Driver {
         // The state may have jumped to a snapshot that the core had no use for any more; what it covers
         // is still handed over, and skipped.
         self.raft.applied(applied.index.min(self.handed_over));
+        self.backlog.applied(self.raft.applied_index());
+        if !self.backlog.is_behind() {
+            // It may sleep before the next tick.
+            self.neighbours.set_behind(&mut self.raft, false);
+        }
     }
 
     /// A long log goes when it is not needed any more, also if nothing is written.

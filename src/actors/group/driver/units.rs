@@ -8,9 +8,9 @@ use crate::actors::group::event::{
 };
 use crate::actors::group::payload::{LOW_DISK_BYTES_MAX, Payload, speaks};
 use crate::ids::Index;
-use crate::kv::NO_ROOM_LEVEL;
+use crate::kv::{Command, NO_ROOM_LEVEL};
 use crate::limits;
-use crate::net::message::{Answer, Hold, Outcome, Refusal, Unit, Work};
+use crate::net::message::{Answer, Ask, Hold, Outcome, Refusal, Unit, Work};
 use crate::raft::{ProposeError, Role};
 use crate::time::{MonoMillis, UnixMillis};
 use std::collections::VecDeque;
@@ -77,6 +77,8 @@ impl Driver {
                 refuse(from, &unit, Refusal::Busy, out);
             } else if self.disk.is_low() && self.kind.grows(&unit.work, tells_scripts) {
                 refuse(from, &unit, Refusal::DiskLow, out);
+            } else if self.backlog.is_swamped() && piles_up(&unit.work) {
+                refuse(from, &unit, Refusal::Busy, out);
             } else {
                 if self.line.expects(from, unit.id) {
                     out.apply.push(ApplyItem::Arrived(from, unit.id));
@@ -228,7 +230,7 @@ impl Driver {
     ///
     /// Not while the disk is slow: who may lose the lead at any moment had better ask.
     fn read_by_lease(&mut self, now: Now, least: Index, out: &mut Effects) -> bool {
-        if self.neighbours.own_disk_is_slow() {
+        if self.neighbours.own_disk_is_slow() || now.mono < self.leases_from {
             return false;
         }
         let Ok(read) = self.raft.lease_read(now.mono.0) else { return false };
@@ -249,6 +251,14 @@ impl Driver {
             refuse(to, &unit, refusal, out);
         }
     }
+}
+
+/// Whether clients may bring ever more of it. Workers that wait have one command each, keep their places, and may take
+/// an error for the end.
+fn piles_up(work: &Work) -> bool {
+    let waits =
+        |ask: &Ask| matches!(&ask.command, Command::Words(words) if words.patience().is_some());
+    matches!(work, Work::Keys(asks) if !asks.iter().any(waits))
 }
 
 fn refuse(to: ReplyTo, unit: &Unit, refusal: Refusal, out: &mut Effects) {

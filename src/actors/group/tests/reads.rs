@@ -94,3 +94,16 @@ fn a_read_does_not_go_by_the_time_of_an_entry_that_has_long_waited_to_be_applied
     bench.send(1, get());
     assert_eq!((bench.applied, bench.reads.len()), (first.next(), 1));
 }
+
+#[test]
+fn after_a_lease_was_too_short_for_its_reads_a_quorum_is_asked_for_a_while() {
+    let lease = Some(raft::Lease { millis: 600 });
+    let mut bench = Bench::with(lease, Membership::of_voters([ME, FRIEND, NodeId(3)]));
+    bench.handle(Event::LeaseLate);
+    for (pause, is_leased) in [(0, false), (10_000, true)] {
+        bench.now += pause;
+        (0..4).for_each(|_| bench.handle(Event::Tick));
+        bench.send(1, get());
+        assert_eq!(bench.reads.pop().map(|until| until.is_some()), Some(is_leased));
+    }
+}

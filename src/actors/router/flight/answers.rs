@@ -10,6 +10,7 @@ impl Inner {
     pub(super) fn answered(&mut self, answer: Answer, now: MonoMillis) {
         self.rouse_one(answer.unit);
         self.tried_way(&answer);
+        self.note_wait(answer.unit, now);
         let Some(flight) = self.flights.get_mut(&answer.unit) else {
             return; // A second answer, or one that came after the deadline.
         };

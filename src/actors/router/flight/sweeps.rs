@@ -1,5 +1,6 @@
 //! What follows from time: units that have waited are sent again, or given up.
 
+use super::patience::ANSWER_MILLIS;
 use super::{
     Destination, Inner, MOVING_MILLIS, Mode, Moving, Observer, Place, Router, Sink, Target,
     extra_millis, not_done,
@@ -7,7 +8,8 @@ use super::{
 use crate::actors::router::sessions::REMEMBERED_MILLIS;
 use crate::actors::router::ticket::ticket;
 use crate::limits::REQUEST_TIMEOUT;
-use crate::net::message::{Refusal, UnitId};
+use crate::net::message::{Refusal, UnitId, Work};
+use crate::time::MonoMillis;
 use std::time::Duration;
 
 /// How often waiting units are looked through.
@@ -16,8 +18,6 @@ const SWEEP: Duration = Duration::from_millis(20);
 const SLOW_MILLIS: u64 = 50;
 /// The pause after a panic of the sweep.
 const SWEEP_PANICKED: Duration = Duration::from_secs(1);
-/// A forwarded unit without an answer is sent again after this long, milliseconds.
-const ANSWER_MILLIS: u64 = 2_000;
 /// An observer's read without an answer is put to the leader after this long, milliseconds.
 const OBSERVER_MILLIS: u64 = 500;
 /// A sweep that comes so much after the last shows that this process was held up, milliseconds.
@@ -107,13 +107,15 @@ impl Inner {
                 promise.hold_up();
             }
             let is_overdue =
-                |at| now.since(at) > ANSWER_MILLIS + extra_millis(&flight.work, flight.bytes);
+                |at, patience| now.since(at) > patience + extra_millis(&flight.work, flight.bytes);
             match flight.place {
                 Place::Waiting(at) if now >= at || self.has_new_leader(*id) => due.push(*id),
                 Place::Sent(Destination::Peer(node), at) => {
                     let leader = self.answerer(flight.target);
                     let moved = leader.is_some_and(|leader| leader != node) && now.since(at) > 100;
-                    let late = is_overdue(at);
+                    let late = is_overdue(at, ANSWER_MILLIS)
+                        && (is_overdue(at, self.patience.with(node, now))
+                            || self.shared.is_mute(node));
                     if late {
                         self.asked_in_vain(*id, None);
                     }
@@ -121,7 +123,7 @@ impl Inner {
                         due.push(*id);
                     }
                 }
-                Place::Sent(Destination::Through(node), at) if is_overdue(at) => {
+                Place::Sent(Destination::Through(node), at) if is_overdue(at, ANSWER_MILLIS) => {
                     if let Some(group) = self.group(flight.target) {
                         self.shared.finding.ways.tried(group, node, false);
                     }
@@ -144,6 +146,7 @@ impl Inner {
             }
         }
         for id in late {
+            self.note_wait(id, now);
             self.expire(id);
         }
         for id in due {
@@ -158,6 +161,22 @@ impl Inner {
             self.admit(id, Target::Group(group), work, Mode::Cluster, Sink::Asker(promise), now);
         }
         self.flush();
+    }
+
+    /// The wait for the answer of a peer has ended, one way or the other.
+    pub(super) fn note_wait(&mut self, id: UnitId, now: MonoMillis) {
+        if let Some(flight) = self.flights.get(&id)
+            && let (Place::Sent(Destination::Peer(node), at), Work::Keys(_)) =
+                (flight.place, &flight.work)
+        {
+            // The answer may be that to the first copy.
+            let millis = now.since(at) + u64::from(flight.open.saturating_sub(1)) * ANSWER_MILLIS;
+            self.patience.took(
+                node,
+                millis.saturating_sub(extra_millis(&flight.work, flight.bytes)),
+                now,
+            );
+        }
     }
 
     /// Time in which nothing could be tried does not count: a paused Redis answers late, too.
