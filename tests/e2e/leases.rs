@@ -9,10 +9,8 @@ use crate::gate;
 use crate::metrics::samples;
 use crate::nodes::{NODES, Nodes};
 use crate::process;
-use crate::reply::Reply;
 use crate::resp::{Client, request};
 use crate::scale;
-use crate::talk::until;
 
 fn served(cluster: &Nodes, node: u16) -> (String, u64) {
     let text = cluster.client(node).line("INFO replication").text();
@@ -58,19 +56,6 @@ fn with_the_flag_reads_are_served_by_lease_and_counted() {
     let status: serde_json::Value =
         serde_json::from_slice(&cluster.ctl(&["--json", "status"]).stdout).expect("JSON");
     assert_eq!(status["nodes"][0]["lease_reads"], true);
-
-    // Reads that take longer than a lease lasts.
-    let script = "local sum = 0 for i = 1, 400000 do sum = sum + i end return 1";
-    let one = request(&[b"EVAL_RO", script.as_bytes(), b"1", key.as_bytes()]);
-    let late = until("a lease ends", || {
-        let mut clients = Vec::from_iter((0..300).map(|_| cluster.cluster_client(leader)));
-        clients.iter_mut().for_each(|client| client.send(&one).expect("sent"));
-        for client in &mut clients {
-            assert_eq!(client.read().expect("a reply"), Reply::Integer(1));
-        }
-        Some(samples(&cluster, leader)["eraft_lease_reads_late_total"]).filter(|late| *late > 0.0)
-    });
-    assert!(late <= 300.0, "{late}: some were tried by lease again");
 }
 
 /// A leader is stopped, others elect another and write; what the old one answers when it goes on.

@@ -16,12 +16,13 @@
 //! differ by 2000, such as time left in ms), `%` (the order in lists does not count), `?` (only the kind of reply
 //! counts) or `!` (only the first word of the
 //! error counts). `| a | b` sends several commands at once; the reply is the list of what came. `@sleep MS` pauses.
+//! The reply to TTL may be less by the time that its section has taken.
 //!
 //! What differs on purpose stands in `docs/commands.md`, and not in the scripts.
 
 use std::fs;
 use std::path::PathBuf;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use eraft::kv::spec::COMMANDS;
 
@@ -297,13 +298,21 @@ fn check(who: &str, address: &str, script: &Script) {
     let steps = script.load();
     let mut wrong = Vec::new();
     let mut count = 0;
+    let (mut section_began, mut answered) = (Instant::now(), Instant::now());
     play(address, script, &steps, |at, reply| {
         count += 1;
+        let before = std::mem::replace(&mut answered, Instant::now());
+        if at > 0 && matches!(steps[at - 1], Step::Section(_)) {
+            section_began = before;
+        }
         let Step::Command { how, line, expected } = &steps[at] else {
             return;
         };
         let got = how.shown(reply);
         let fits = match how {
+            How::Exact if line.starts_with("TTL ") => {
+                is_left(&got, expected, section_began.elapsed())
+            }
             How::Exact | How::AnyOrder => got == *expected,
             How::Near => near(&got, expected),
             How::Kind => kind(&got) == kind(expected),
@@ -328,6 +337,16 @@ fn check(who: &str, address: &str, script: &Script) {
         wrong.len(),
         wrong.join("\n")
     );
+}
+
+/// Whether so many seconds may be left of a key's life, which began at most so long ago. TTL rounds.
+fn is_left(got: &str, expected: &str, passed: Duration) -> bool {
+    let seconds = |text: &str| text.strip_prefix(':')?.parse::<u64>().ok();
+    let most = (passed + Duration::from_millis(500)).as_secs();
+    match (seconds(got), seconds(expected)) {
+        (Some(got), Some(expected)) => (got..=got + most).contains(&expected),
+        _ => got == expected,
+    }
 }
 
 fn near(got: &str, expected: &str) -> bool {
