@@ -37,8 +37,8 @@ pub(super) struct Trees {
     last: u64,
     /// Where some may have to be removed.
     littered: BTreeSet<Bucket>,
-    /// By bucket, once it was littered. To go by it finds the same as to look, and takes no time: what was removed is
-    /// in the way for as long as the store keeps it.
+    /// A cache of the list of each bucket that was littered: to read that passes over all rows that were removed, for
+    /// as long as the store keeps them.
     gone: BTreeMap<Bucket, Gone>,
     /// Bytes of nodes that were removed since a tree was last gone whole.
     removed: u64,

@@ -22,13 +22,14 @@ pub(super) const PAGE_BYTES_MIN: u64 = 4 * 1024;
 /// The rest is small when so little had changed since the page before: bytes, or things.
 pub(super) const REST_BYTES: usize = 256 * 1024;
 pub(super) const REST_ITEMS: usize = 50;
-/// A round of catching up ends when nothing is left, or after so many bytes; all rounds together may carry as
-/// much as the move itself.
+/// A round of catching up ends when nothing is left, or after so many bytes, or more in a large move.
 pub(super) const ROUND_BYTES: u64 = 8 * 1024 * 1024;
 /// From this round on the rate is not kept, so that the source's writers cannot be faster for ever.
 pub(super) const ROUNDS_THROTTLED: u32 = 4;
-/// After so many rounds the ownership is handed off, however much is left.
+/// After so many rounds the ownership is handed off although the rest is not small: see `rounds`.
 pub(super) const ROUNDS_MAX: u32 = 8;
+/// But a backlog is copied without the rate for up to so long first.
+pub(super) const HURRIED_MILLIS_MAX: u64 = 600_000;
 /// How long a rest that was small is taken to be.
 pub(super) const SMALL_MILLIS: u64 = 1_000;
 

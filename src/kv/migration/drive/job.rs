@@ -10,12 +10,10 @@
 //! ```
 
 use super::action::AskId;
-use super::bounds::{
-    HANDOFF_BYTES, HOLD_MILLIS, REST_BYTES, REST_ITEMS, ROUND_BYTES, ROUNDS_MAX, ROUNDS_THROTTLED,
-    SMALL_MILLIS,
-};
+use super::bounds::{HANDOFF_BYTES, HOLD_MILLIS, REST_BYTES, REST_ITEMS, SMALL_MILLIS};
 use super::goal::Intent;
 use super::pace::Backoff;
+use super::rounds::{Round, Rounds};
 use crate::controls::{Control, active};
 use crate::kv::migration::{
     Incoming, IncomingPhase, Item, MoveId, MoveRecord, MoveRefusal, MoveReply, Page, Progress,
@@ -52,17 +50,6 @@ enum Proposed {
     End,
 }
 
-/// What a page tells of the catching up.
-#[derive(Clone, Copy, Debug, Default)]
-struct Round {
-    /// Bytes of changes.
-    bytes: u64,
-    /// Nothing was left then.
-    ends: bool,
-    /// And it was little.
-    small: bool,
-}
-
 /// What became of a page.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Taken {
@@ -95,8 +82,7 @@ pub(super) struct Job {
     over: bool,
     /// When the rest was small.
     small: Option<MonoMillis>,
-    rounds: u32,
-    round_bytes: u64,
+    pub(super) rounds: Rounds,
     pub(super) backoff: Backoff,
     /// Why the own group did not take the last entry.
     pub(super) refused: Option<MoveRefusal>,
@@ -148,8 +134,7 @@ impl Job {
             pause: None,
             over: false,
             small: None,
-            rounds: 0,
-            round_bytes: 0,
+            rounds: Rounds::default(),
             backoff: Backoff::default(),
             refused: None,
             needs: 0,
@@ -279,19 +264,17 @@ impl Job {
             return Some(Question::Bulk);
         }
         let small = self.small.is_some_and(|small| now.since(small) <= SMALL_MILLIS);
-        if small || self.rounds >= ROUNDS_MAX {
+        if small || self.rounds.are_over() {
             // What is asked to be ended is reported as it is replicated: a copy that waits for room must
             // do so before.
             return self.proposed.is_none().then_some(Question::Handoff);
         }
         // A page may be on its way into the log that ends the catching up.
-        let ending = match &self.proposed {
-            Some(Proposed::Chunk { round, .. }) => round.small || self.rounds + 1 >= ROUNDS_MAX,
-            _ => false,
-        };
-        match self.rounds {
-            _ if ending => None,
-            ROUNDS_THROTTLED.. => Some(Question::Rest),
+        match &self.proposed {
+            Some(Proposed::Chunk { round, .. }) if round.small || self.rounds.end_with(*round) => {
+                None
+            }
+            _ if self.rounds.are_hurried() => Some(Question::Rest),
             _ => Some(Question::Bulk),
         }
     }
@@ -345,13 +328,7 @@ impl Job {
     }
 
     fn count(&mut self, now: MonoMillis, round: Round) {
-        self.round_bytes += round.bytes;
-        // A large bucket is copied for long, and much may have changed meanwhile.
-        let most = ROUND_BYTES.max(self.total.unwrap_or(0) / u64::from(ROUNDS_MAX));
-        if round.ends || self.round_bytes >= most {
-            self.rounds += 1;
-            self.round_bytes = 0;
-        }
+        self.rounds.count(now, round, self.total.unwrap_or(0));
         self.small = round.small.then_some(now);
     }
 

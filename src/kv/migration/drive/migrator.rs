@@ -105,7 +105,10 @@ impl Migrator {
         }
         self.allowance.set(now, goal.bytes_per_second);
         for (id, job) in &mut self.jobs {
-            job.intent = goal.intent(id.source, &job.ranges);
+            let intent = goal.intent(id.source, &job.ranges);
+            if std::mem::replace(&mut job.intent, intent) == Intent::Pause {
+                job.rounds.pause();
+            }
         }
         self.goal = Some(goal);
         self.stale = true;

@@ -34,6 +34,7 @@ mod job;
 mod migrator;
 mod pace;
 mod report;
+mod rounds;
 #[cfg(test)]
 mod tests;
 
