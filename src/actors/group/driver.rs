@@ -491,7 +491,7 @@ impl Driver {
             let told = (message.body == MessageBody::TimeoutNow).then_some(message.from);
             if self.backlog.is_behind() && told.is_some_and(|leader| self.neighbours.is_fit(leader))
             {
-                // Its leader leads on, since it can.
+                // Declined: its leader is fit to lead on.
                 continue;
             }
             match self.raft.step(message) {

@@ -3,7 +3,7 @@
 
 use crate::ids::{Index, NodeId};
 use crate::limits;
-use crate::raft::{ProgressState, Role, Status};
+use crate::raft::{ProgressState, Status};
 use crate::time::MonoMillis;
 use std::collections::BTreeMap;
 
@@ -28,7 +28,8 @@ impl Receivers {
     ) -> Option<Index> {
         self.0.retain(|id, (matched, heard)| {
             let Some(peer) = status.peers.iter().find(|peer| peer.id == *id) else {
-                return status.role != Role::Leader && now.since(*heard) < SILENCE_MILLIS;
+                // Also a learner that was removed for its silence: it may be let in again.
+                return now.since(*heard) < SILENCE_MILLIS;
             };
             *matched = peer.matched.max(*matched);
             if peer.active {

@@ -85,9 +85,15 @@ fn the_log_behind_a_snapshot_outlasts_a_short_silence_of_its_receiver() {
     (0..2 * limits::ELECTION_TICKS).for_each(|_| bench.handle(Event::Tick));
     bench.handle(Event::StatePersisted(bench.applied));
     assert_eq!(bench.compacted, None);
+    let change = MembershipChange::one(ChangeKind::Remove, receiver);
+    bench.handle(Event::Change { token: 1, change });
+    assert!(!bench.driver.membership().contains(receiver));
+    bench.handle(Event::StatePersisted(bench.applied));
+    assert_eq!(bench.compacted, None, "it may be let in again");
+    bench.send(150, set(2 << 20));
     bench.now += 60_000;
     bench.handle(Event::StatePersisted(bench.applied));
-    assert_eq!(bench.compacted, Some(Index(bench.applied.0 - 32)), "it is given up");
+    assert_eq!(bench.compacted, Some(Index(bench.applied.0 - 33)), "it is given up");
 }
 
 /// Else the log of a node that is restarted often would grow for ever.

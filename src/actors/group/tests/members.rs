@@ -4,8 +4,8 @@ use super::{Bench, FRIEND, ME, get, set};
 use crate::actors::group::caretaker::Wish;
 use crate::actors::group::event::{Event, Leaver};
 use crate::actors::liveness::{Health, PeerHealth, PeerState};
-use crate::ids::{Incarnation, NodeId};
-use crate::raft::{Membership, MembershipChange, ProposeError};
+use crate::ids::{Incarnation, Index, NodeId, Term};
+use crate::raft::{Membership, MembershipChange, Message, MessageBody, ProposeError};
 use crate::shard::TableStamp;
 use std::sync::Arc;
 
@@ -63,6 +63,31 @@ fn another_disk_under_a_known_name_is_let_in_as_a_learner() {
     let membership = bench.driver.membership();
     assert_eq!(membership.voters, [ME, FRIEND]);
     assert!(membership.is_learner(NodeId(3)) && membership.holds(NodeId(3), Incarnation(33)));
+}
+
+#[test]
+fn a_learner_that_lacks_a_few_large_entries_gets_no_vote() {
+    let (mut bench, learner, disk) = (Bench::among(known()), NodeId(4), Incarnation(4));
+    bench.handle(Event::Change { token: 1, change: MembershipChange::admit(learner, disk) });
+    let says = |bench: &mut Bench, body| {
+        let message = Message { from: learner, to: ME, term: Term(1), body };
+        bench.handle(Event::Peer(disk, vec![message]));
+    };
+    let has_vote_with = |bench: &mut Bench, index| {
+        for _ in 0..12 {
+            says(bench, MessageBody::AppendResponse { index, reject: None });
+            bench.now += 50;
+            bench.handle(Event::Tick);
+        }
+        bench.driver.membership().is_voter(learner)
+    };
+    let before = bench.applied;
+    says(&mut bench, MessageBody::AppendResponse { index: before, reject: None });
+    (0..20).for_each(|unit| bench.send(unit, set(2 << 20)));
+    let replicas = [1, 2, 3, 4].map(NodeId).to_vec();
+    bench.handle(Event::Wish(Wish { table: TableStamp::default(), replicas }));
+    assert!(!has_vote_with(&mut bench, before));
+    assert!(has_vote_with(&mut bench, Index(before.0 + 10)));
 }
 
 #[test]
