@@ -34,11 +34,10 @@ impl Position {
         asking.await.map_err(|error| Trouble::new(error.to_string()))?
     }
 
-    /// The one behind all that was written, unless it stays cut off. It is asked for again and again: to give up
-    /// costs the whole import.
+    /// Its final position. That is asked for again for up to a minute: to give up costs the whole import.
     pub(super) async fn last(address: &Address) -> Result<Self, Trouble> {
         let (deadline, mut is_told) = (Instant::now() + SILENCE, false);
-        // Once it was cut off. Its link is up again before it has what it has missed: then this stands still.
+        // After a lost link the offset has to stand still: the link is up before the missed writes have come.
         let mut before: Option<(bool, u64)> = None;
         loop {
             let found = Self::of(address).await;

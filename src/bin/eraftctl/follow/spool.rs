@@ -1,12 +1,13 @@
 //! Bytes on their way from a thread that must not wait to one that takes its time: in a file without a name, so that
 //! memory stays small however much there is.
 
+use nix::fcntl::{FallocateFlags, fallocate};
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::sync::{Mutex, PoisonError};
 
-/// A file is emptied when all of it was read and it has so many bytes.
+/// The room of what was read is given back in pieces of so many bytes.
 const EMPTIED_BYTES: u64 = 64 * 1024 * 1024;
 
 /// See the module's first lines.
@@ -51,6 +52,10 @@ impl Spool {
         if inner.read == inner.written && inner.read >= EMPTIED_BYTES {
             inner.file.set_len(0)?;
             (inner.read, inner.written) = (0, 0);
+        } else if inner.read % EMPTIED_BYTES < count as u64 {
+            // A reader that stays behind never empties the file. Without holes, the space stays in use.
+            let hole = FallocateFlags::FALLOC_FL_PUNCH_HOLE | FallocateFlags::FALLOC_FL_KEEP_SIZE;
+            let _ = fallocate(&inner.file, hole, 0, inner.read.cast_signed());
         }
         Ok(count)
     }
@@ -59,6 +64,7 @@ impl Spool {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::os::unix::fs::MetadataExt;
 
     #[test]
     fn what_goes_in_comes_out_and_the_file_does_not_grow_for_ever() {
@@ -76,5 +82,18 @@ mod tests {
             assert!(spool.0.lock().unwrap().file.metadata().unwrap().len() < 70_000_000);
         }
         assert_eq!(put, taken);
+    }
+
+    #[test]
+    fn who_stays_behind_keeps_no_more_than_that() {
+        let (spool, mut chunk) = (Spool::new().unwrap(), vec![0; 1_000_000]);
+        spool.put(&chunk).unwrap();
+        for round in 0..200 {
+            spool.put(&vec![round + 1; 1_000_000]).unwrap();
+            assert_eq!(spool.take(&mut chunk).unwrap(), chunk.len());
+            assert_eq!([chunk[0], chunk[999_999]], [round; 2]);
+        }
+        let blocks = spool.0.lock().unwrap().file.metadata().unwrap().blocks();
+        assert!(blocks * 512 < 2 * EMPTIED_BYTES, "{blocks} blocks");
     }
 }
