@@ -184,7 +184,7 @@ pub const RESTART_WINDOW: Duration = Duration::from_secs(60);
 
 /// Free disk space below which leaders refuse writes that grow the data, bytes.
 pub const DISK_LOW_BYTES: u64 = 256 * 1024 * 1024;
-/// The same that a disk needs, once it was full, before its replicas take all from their leaders again.
+/// Free bytes that a full disk needs before its replicas take all entries again.
 pub const DISK_RELIEVED_BYTES: u64 = DISK_LOW_BYTES / 4 * 3;
 /// The reserve file, bytes: given up when the disk is full, so that deletes and compaction still run.
 pub const DISK_RESERVE_BYTES: u64 = 64 * 1024 * 1024;

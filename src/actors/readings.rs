@@ -40,7 +40,7 @@ const PATIENCE: Duration = Duration::from_secs(75);
 /// Brings an answer on its way.
 pub(super) type Tell = Arc<dyn Fn(ReplyTo, Answer) + Send + Sync>;
 
-/// The process of an asker at another node, unless that is lost.
+/// The process of an asker's node; `None` if that is this one, or lost.
 pub(super) type Life = Box<dyn Fn(ReplyTo) -> Option<BootId> + Send>;
 
 /// The long replies of one apply thread's groups.

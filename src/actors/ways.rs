@@ -64,7 +64,7 @@ impl Ways {
     /// A unit for this group was answered on this way, or not.
     pub(crate) fn tried(&self, group: GroupId, through: NodeId, works: bool) {
         let mut ways = self.ways();
-        // Over a long distance the next is being tried by now.
+        // A late success counts, though another way is being tried by now.
         let counts = |way: &&mut Way| way.through == through || works && !way.is_known;
         if let Some(way) = ways.get_mut(&group).filter(counts) {
             (way.through, way.is_known) = (through, works);

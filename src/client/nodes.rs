@@ -90,7 +90,7 @@ impl Nodes {
             match timeout_at(until, trying.join_next()).await {
                 Ok(Some(Ok((node, Ok(_))))) => {
                     self.current.store(node, Relaxed);
-                    // Else one that is to be avoided wins each time, by the connection that it has.
+                    // The other dials go on: else a node that is to be avoided, being connected, would always win.
                     trying.detach_all();
                     return Ok(node);
                 }

@@ -126,7 +126,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
         if self.gathered.is_empty() {
             return Ok(());
         }
-        // Now: what is written piece by piece is no capacity any more, but stays allocated.
+        // Before it is written: to advance the buffer lowers its capacity, but frees nothing.
         let has_grown = self.gathered.capacity() > KEPT_BYTES;
         Counter::BuffersGrown.add_some(has_grown.into());
         while !self.gathered.is_empty() {

@@ -154,10 +154,10 @@ async fn wait(
                 None => left.push(node),
             }
         }
-        // What was read at two points says nothing.
+        // What was read at two points says nothing. Only the config group is read anew for each question.
         for node in behind(&found) {
             found.insert(node, Err(BEHIND.into()));
-            left.extend((!is_last).then_some(node));
+            left.extend((!is_last && group == GroupId::CONFIG).then_some(node));
         }
         if left.is_empty() {
             return Some(found);

@@ -38,8 +38,7 @@ pub const REDIAL_MIN: Duration = Duration::from_millis(50);
 /// See [`REDIAL_MIN`]. Together with [`DIAL_TIMEOUT`] this bounds how long a node that came back waits
 /// for its peers. A dial costs about 0.1 ms of CPU, so a dead peer is cheap all the same.
 pub const REDIAL_MAX: Duration = Duration::from_millis(500);
-/// A node that is not dialed for so long knocks, and again as often. It is found well before it would take itself
-/// for alone, and ready.
+/// A node that is not dialed knocks this often: well within the 10 s after which a lone node says that it is ready.
 pub(super) const KNOCK: Duration = Duration::from_secs(2);
 /// A peer acknowledges after so many packets or after this time, whichever is first: Raft's answers travel
 /// the other way anyway and carry the acknowledgements, so that packets of their own would only cost.

@@ -1,0 +1,199 @@
+//! Three nodes, to which one thing happens at a time.
+
+use super::*;
+use crate::ids::{Index, Term};
+use crate::net::message::ReplicaProgress;
+use crate::report::plan::tests::cluster;
+use crate::report::said::Endpoint;
+use crate::report::status::tests::node_with;
+
+const ALL: [u32; 3] = [1, 2, 3];
+
+fn replica(group: u32, role: &str) -> GroupStatus {
+    GroupStatus {
+        group: GroupId(group),
+        role: role.into(),
+        term: Term(2),
+        leader: Some(NodeId(1)),
+        voters: ALL.map(NodeId).to_vec(),
+        commit: Index(9_000),
+        applied: Index(9_000),
+        last: Index(9_000),
+        ..GroupStatus::default()
+    }
+}
+
+fn progress(node: u32, matched: u64) -> ReplicaProgress {
+    ReplicaProgress {
+        node: NodeId(node),
+        matched: Index(matched),
+        state: "replicate".into(),
+        active: true,
+        observer: false,
+        relayed_by: None,
+        snapshot_percent: None,
+    }
+}
+
+/// Three nodes with replicas of all three groups; node 1 leads them.
+fn whole() -> Vec<Said> {
+    let said = |node: u32| {
+        let of = |group| match node {
+            1 => {
+                let progress = vec![progress(2, 9_000), progress(3, 8_999)];
+                GroupStatus { progress, ..replica(group, "leader") }
+            }
+            _ => replica(group, "follower"),
+        };
+        let mut status = node_with(node, of(0));
+        status.groups.extend([of(1), of(2)]);
+        status.connected = ALL.into_iter().filter(|one| *one != node).map(NodeId).collect();
+        (Endpoint { address: format!("h{node}:1"), node: Some(NodeId(node)) }, Ok(status))
+    };
+    ALL.map(said).into()
+}
+
+fn silence(said: &mut [Said], node: usize) {
+    said[node - 1].1 = Err("no answer".into());
+}
+
+fn status(said: &mut [Said], node: usize) -> &mut NodeStatus {
+    said[node - 1].1.as_mut().unwrap()
+}
+
+fn problems(said: &[Said]) -> Vec<String> {
+    lines(&Health::new(Some(&cluster()), said).problems())
+}
+
+fn can_stop(said: &[Said]) -> [bool; 3] {
+    let table = cluster();
+    ALL.map(|node| Health::new(Some(&table), said).obstacles(NodeId(node)).is_empty())
+}
+
+#[test]
+fn nothing_is_wrong_with_a_whole_cluster_and_any_node_may_stop() {
+    assert_eq!(problems(&whole()), Vec::<String>::new());
+    assert_eq!(can_stop(&whole()), [true; 3]);
+    assert_eq!(Health::new(None, &whole()).obstacles(NodeId(1)).len(), 1, "who knows");
+}
+
+#[test]
+fn a_leader_without_a_majority_does_not_count_as_serving() {
+    let spare = |said: &[Said]| Health::new(Some(&cluster()), said).spare(GroupId(1));
+    let mut said = whole();
+    assert_eq!(spare(&said), Some(1));
+    silence(&mut said, 3);
+    assert_eq!(spare(&said), Some(0));
+    silence(&mut said, 2);
+    assert_eq!(spare(&said), None);
+}
+
+#[test]
+fn a_dead_node_is_named_once_and_the_others_must_stay() {
+    let mut said = whole();
+    silence(&mut said, 3);
+    assert_eq!(problems(&said), ["node 3: does not answer: no answer"]);
+    assert_eq!(can_stop(&said), [false, false, true], "what is dead may be");
+}
+
+#[test]
+fn a_replica_that_is_behind_or_cut_off_does_not_stand_in_for_another() {
+    let mut behind = whole();
+    status(&mut behind, 1).groups[2].progress[0].matched = Index(10);
+    assert_eq!(problems(&behind), ["group 2, node 2: its replica lacks 8990 entries"]);
+    assert_eq!(can_stop(&behind), [false, true, false]);
+    let mut unapplied = whole();
+    status(&mut unapplied, 2).groups[1].applied = Index(0);
+    assert_eq!(can_stop(&unapplied), [false, true, false]);
+    let mut cut_off = whole();
+    status(&mut cut_off, 1).connected.retain(|node| *node != NodeId(2));
+    let everywhere = "groups 0, 1, 2, node 2: its replica is cut off from the leader, node 1";
+    assert_eq!(problems(&cut_off), [everywhere]);
+    assert_eq!(can_stop(&cut_off), [false, true, false]);
+    let mut failed = whole();
+    status(&mut failed, 2).groups[1] =
+        GroupStatus { group: GroupId(1), role: "failed".into(), ..GroupStatus::default() };
+    assert!(problems(&failed)[0].starts_with("group 1, node 2: its replica has failed"));
+    assert_eq!(can_stop(&failed), [false, true, false]);
+}
+
+#[test]
+fn a_slow_disk_does_not_stand_in_for_a_quick_one() {
+    let mut said = whole();
+    status(&mut said, 3).disk_slow = true;
+    assert_eq!(can_stop(&said), [false, false, true]);
+    (1..=2).for_each(|node| status(&mut said, node).disk_slow = true);
+    assert_eq!(can_stop(&said), [true; 3]);
+}
+
+#[test]
+fn what_a_leader_remembers_does_not_make_a_replica_sound() {
+    let wiped = GroupStatus { voters: Vec::new(), ..replica(1, "joining") };
+    let restarted = GroupStatus { leader: None, ..replica(1, "follower") };
+    let outdated = GroupStatus { term: Term(1), ..replica(1, "follower") };
+    let estranged = "does not follow the leader, node 1, yet";
+    for (own, why) in [
+        (wiped, "waits for its group to let it in"),
+        (replica(1, "learner"), "learns, and has no vote yet"),
+        (replica(1, "observer"), estranged),
+        (restarted, estranged),
+        (outdated, estranged),
+    ] {
+        let mut said = whole();
+        status(&mut said, 2).groups[1] = own;
+        assert_eq!(problems(&said), [format!("group 1, node 2: its replica {why}")]);
+        assert_eq!(can_stop(&said), [false, true, false]);
+    }
+}
+
+#[test]
+fn a_group_without_any_living_replica_is_named_first() {
+    let mut table = cluster();
+    table.groups.get_mut(&GroupId(2)).unwrap().replicas = vec![NodeId(3)];
+    let mut said = whole();
+    silence(&mut said, 3);
+    for node in [1, 2] {
+        status(&mut said, node).groups.pop();
+    }
+    let health = Health::new(Some(&table), &said);
+    let shown = lines(&health.problems());
+    assert!(shown[0].starts_with("group 2: has no living replica: bring node 3 back"), "{shown:?}");
+    assert_eq!(health.groups().last(), Some((GroupId(2), vec![NodeId(3)])));
+    // It is no reason to keep node 1 from stopping, but the other groups are.
+    assert!(health.obstacles(NodeId(1)).iter().all(|one| one.group != Some(2)));
+}
+
+#[test]
+fn a_lost_majority_is_told_from_an_election() {
+    let mut said = whole();
+    for group in &mut status(&mut said, 1).groups {
+        group.role = "candidate".into();
+    }
+    assert!(problems(&said)[0].starts_with("groups 0, 1, 2: has no leader; an election"));
+    assert_eq!(can_stop(&said), [false; 3]);
+    silence(&mut said, 2);
+    silence(&mut said, 3);
+    let shown = problems(&said);
+    assert!(shown[0].contains("lost its majority (1 of 3 replicas live): bring nodes 2, 3 back"));
+    assert!(shown[0].contains("eraftctl recover") && shown.len() == 3, "{shown:?}");
+}
+
+#[test]
+fn full_disks_are_told_and_do_not_take_over() {
+    let mut said = whole();
+    (1..=3).for_each(|node| status(&mut said, node).disk_free_bytes = DISK_RELIEVED_BYTES);
+    status(&mut said, 2).disk_low = true;
+    assert!(problems(&said)[0].starts_with("node 2: its disk is nearly full"));
+    assert_eq!(can_stop(&said), [true; 3]);
+    status(&mut said, 3).disk_low = true;
+    assert_eq!(can_stop(&said), [false, true, true]);
+    status(&mut said, 3).disk_free_bytes -= 1;
+    assert_eq!(can_stop(&said), [false, false, true], "that one takes no entries");
+}
+
+#[test]
+fn followers_that_do_not_reach_each_other_need_their_leader() {
+    let mut said = whole();
+    (2..=3).for_each(|node| status(&mut said, node).connected = vec![NodeId(1)]);
+    assert_eq!(can_stop(&said), [false, true, true]);
+}
