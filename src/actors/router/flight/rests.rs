@@ -129,7 +129,7 @@ impl Inner {
     }
 
     /// Whether any rests, or will when it has been sent again.
-    pub(super) fn has_waiting(&self) -> bool {
+    fn has_waiting(&self) -> bool {
         !self.resting.is_empty()
             || self.flights.values().any(|it| matches!(it.work, Work::Await(_)))
     }

@@ -325,7 +325,8 @@ fn who_waits_is_looked_after_between_two_leaders_and_sent_again_when_its_way_is_
         let router = router();
         let command = Command::Words(crate::kv::Words::of_line("BLPOP k 0"));
         let rest = router.wait_for(command, UnixMillis(0), u64::MAX, Mode::Cluster);
-        assert!(router.0.borrow().resting.is_empty() && router.0.borrow().has_waiting());
+        tokio::time::sleep(std::time::Duration::from_millis(1_200)).await;
+        assert!(router.0.borrow().resting.is_empty() && router.0.borrow().is_looking);
 
         let unit = rest.sequel().prelude();
         let sent = router.0.borrow().shared.mono();
