@@ -93,8 +93,9 @@ fn invalidate(shared: &Shared, group: GroupId, index: Index, keys: Option<&[Byte
 pub(super) fn keeps_up(shared: &Shared, board: &Board) -> bool {
     let is_led = || board.leader().is_some_and(|node| !shared.is_mute(node));
     let health = shared.health();
-    // It applies nothing that its own disk has not synced, or has no room for.
+    // It applies nothing that its own disk has not synced.
     let is_stopped = board.failed.load(Relaxed) || health.stuck;
+    // A follower without room drops entries, and stays fresh under the same leader.
     let is_behind =
         !board.fresh.load(Relaxed) || board.lags.load(Relaxed) || health.append_max.is_some();
     (board.leads() || !is_behind && is_led()) && !is_stopped

@@ -74,7 +74,7 @@ pub struct Applier<S> {
     holds: bool,
     /// When the present turn began.
     now: MonoMillis,
-    /// When the sink was last told of it.
+    /// When the sink was last told what is done in it, or else its beginning.
     reported_at: MonoMillis,
     answers: Vec<(ReplyTo, Answer)>,
     entries: u64,

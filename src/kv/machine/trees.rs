@@ -2,7 +2,8 @@
 //! entry.
 //!
 //! Must always hold: a tree is listed as gone from the entry that removes its key on until none of its nodes
-//! is left, wherever its bucket moves meanwhile.
+//! is left, wherever its bucket moves meanwhile. What is cached of the list changes nothing of what an entry removes:
+//! a replica that was restarted has none of it.
 
 use super::buckets::Ownership;
 use super::fault::{DamagedRow, OpenError};

@@ -11,7 +11,7 @@
 //!
 //! Names may lag behind addresses, or not be resolved at all. So the lower id also dials where it last saw
 //! the other, and the higher one, when it has waited for a while, *knocks*: it dials only to be seen, and
-//! to hear if it was removed.
+//! to hear if it was removed. The addresses are in `whereabouts`.
 
 use super::bypass::{Bypass, Wait};
 use super::common::Common;

@@ -1,5 +1,6 @@
 //! What a leader does for its group: it passes the lead on, changes the membership, and lets replicas go.
-//! Confirmed reads are told apart here, since one of those is what lets a replica go.
+//! Confirmed reads are told apart here, since one of those is what lets a replica go. The backlog is looked at
+//! here too, also that of a follower: it decides who leads.
 
 use super::{Driver, LOG_FLOOR_BYTES};
 use crate::actors::group::caretaker::Care;

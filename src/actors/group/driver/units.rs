@@ -228,7 +228,8 @@ impl Driver {
     /// Hands what was gathered over at once, if a quorum's word is still good and nothing has to be waited
     /// for. The answers are prepared elsewhere, so whether it still is good is asked again there.
     ///
-    /// Not while the disk is slow: who may lose the lead at any moment had better ask.
+    /// Not while the disk is slow: who may lose the lead at any moment had better ask. Nor for a while after a lease
+    /// was too short for its reads.
     fn read_by_lease(&mut self, now: Now, least: Index, out: &mut Effects) -> bool {
         if self.neighbours.own_disk_is_slow() || now.mono < self.leases_from {
             return false;
