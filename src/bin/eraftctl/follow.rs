@@ -248,10 +248,16 @@ impl Following {
             let pause = if count == 0 { PAUSE } else { Duration::ZERO };
             tokio::select! {
                 biased;
-                _ = interrupt.recv(), if until.is_none() => until = Some(self.end(address).await?),
-                _ = terminate.recv(), if until.is_none() => until = Some(self.end(address).await?),
+                _ = interrupt.recv(), if until.is_none() => {}
+                _ = terminate.recv(), if until.is_none() => {}
                 end = ended(receiving) => return Err(end),
-                () = sleep(pause) => {}
+                () = sleep(pause) => continue,
+            }
+            // That may take a minute, in which Redis may go for good.
+            tokio::select! {
+                biased;
+                last = self.end(address) => until = Some(last?),
+                end = ended(receiving) => return Err(end),
             }
         }
     }

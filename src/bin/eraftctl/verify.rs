@@ -19,6 +19,7 @@ const LOOK: Duration = Duration::from_millis(200);
 const WORD: Duration = Duration::from_secs(5);
 /// How long a node may take to answer.
 const ANSWER: Duration = Duration::from_secs(5);
+const SILENT: &str = "it does not answer";
 const BEHIND: &str = "it has not come to the entry at which the others were read";
 
 /// What was found of a group; `--json` prints a list of these.
@@ -58,7 +59,7 @@ pub(crate) async fn run(reach: &Reach, only: Option<GroupId>) -> Result<Answer, 
     let table = seen.table.as_ref().map_err(|why| {
         Trouble::new(format!("the config table is not known: {why}; see `eraftctl status`"))
     })?;
-    let addresses: BTreeMap<NodeId, &str> = seen
+    let mut addresses: BTreeMap<NodeId, &str> = seen
         .said
         .iter()
         .filter(|(_, status)| status.is_ok())
@@ -84,7 +85,7 @@ pub(crate) async fn run(reach: &Reach, only: Option<GroupId>) -> Result<Answer, 
         }
         let found = match trouble {
             Some(why) => Some(info.replicas.iter().map(|node| (*node, Err(why.clone()))).collect()),
-            None => wait(reach, &addresses, (*group, name), info).await,
+            None => wait(reach, &mut addresses, (*group, name), info).await,
         };
         let Some(found) = found else {
             let why = "the config group is compared once all its nodes run a newer program";
@@ -117,10 +118,11 @@ pub(crate) async fn run(reach: &Reach, only: Option<GroupId>) -> Result<Answer, 
 
 type Found = BTreeMap<NodeId, Result<(Index, StateDigest), String>>;
 
-/// Asks all nodes of a group until each has read its replica; `None` if one is too old for that.
+/// Asks all nodes of a group until each has read its replica; `None` if one is too old for that. One that is
+/// silent to the end loses its address, and is not waited for with each of the other groups.
 async fn wait(
     reach: &Reach,
-    addresses: &BTreeMap<NodeId, &str>,
+    addresses: &mut BTreeMap<NodeId, &str>,
     (group, name): (GroupId, u64),
     info: &GroupInfo,
 ) -> Option<Found> {
@@ -132,7 +134,7 @@ async fn wait(
         let is_last = Instant::now() + LOOK >= deadline;
         for node in std::mem::take(&mut left) {
             let Some(address) = addresses.get(&node) else {
-                found.insert(node, Err("it does not answer".into()));
+                found.insert(node, Err(SILENT.into()));
                 continue;
             };
             let request = AdminRequest::Compared { group, name };
@@ -146,7 +148,11 @@ async fn wait(
                 Ok(AdminResponse::Compared(Comparison::Reading)) => (None, "it is still reading"),
                 Ok(_) if group == GroupId::CONFIG => return None,
                 Ok(_) => (None, BEHIND),
-                Err(_) => (None, "it does not answer"),
+                Err(_) if is_last => {
+                    addresses.remove(&node);
+                    (None, SILENT)
+                }
+                Err(_) => (None, SILENT),
             };
             match done {
                 Some(done) => drop(found.insert(node, done)),

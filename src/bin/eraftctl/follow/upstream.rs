@@ -6,7 +6,7 @@ use bytes::{Buf, BytesMut};
 use eraft::kv::Reply;
 use eraft::net::resp::{Incoming, ReplyDecoder, encode_request};
 use std::io::{self, ErrorKind, Read, Write};
-use std::net::TcpStream;
+use std::net::{TcpStream, ToSocketAddrs};
 use std::time::{Duration, Instant};
 
 /// Redis' own limit of a string, and room for others beside it.
@@ -14,6 +14,16 @@ const REPLY_BYTES_MAX: usize = 1024 * 1024 * 1024;
 const CHUNK_BYTES: usize = 256 * 1024;
 /// Redis says something at least every ten seconds.
 pub(super) const SILENCE: Duration = Duration::from_secs(60);
+/// For each of its addresses. Linux by itself tries for over two minutes (`tcp_syn_retries` in tcp(7)).
+const CONNECTING: Duration = Duration::from_secs(10);
+
+fn dial(address: &Address) -> io::Result<TcpStream> {
+    let mut outcome = Err(io::Error::other("its name has no address"));
+    for one in (&*address.host, address.port).to_socket_addrs()? {
+        outcome = outcome.or_else(|_| TcpStream::connect_timeout(&one, CONNECTING));
+    }
+    outcome
+}
 
 /// See the module's first lines.
 pub(super) struct Upstream {
@@ -28,7 +38,7 @@ pub(super) struct Upstream {
 impl Upstream {
     pub(super) fn connect(address: &Address) -> Result<Self, Trouble> {
         let name = address.to_string();
-        let connected = TcpStream::connect((&*address.host, address.port)).and_then(|stream| {
+        let connected = dial(address).and_then(|stream| {
             stream.set_nodelay(true)?;
             stream.set_read_timeout(Some(SILENCE))?;
             Ok(stream)
