@@ -53,6 +53,14 @@ groups:
           summary: "Leaders change again and again."
           description: "Look at sync times, processors and the network."
 
+      - alert: EraftReplicaBehind
+        expr: eraft_raft_commit_index offset 2m > eraft_raft_applied_index
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} applies the entries of group {{ $labels.group }} minutes late."
+          description: "It could not take over at once. Look at its processors, memory and disk."
+
       - alert: EraftCommandsFail
         expr: >-
           sum by (job) (rate(eraft_command_errors_total{kind=~"CLUSTERDOWN|TRYAGAIN|UNKNOWN|OOM"}[5m]))
