@@ -15,7 +15,7 @@
 //! - whoever comes back with another disk loses its vote before the new disk is anything but a learner;
 //! - voters go only when all that are to stay are voters, so that the data is there before it is deleted.
 
-use crate::ids::{GroupId, Incarnation, NodeId, Term};
+use crate::ids::{GroupId, Incarnation, Index, NodeId, Term};
 use crate::limits;
 use crate::raft::quorum::majority;
 use crate::raft::{
@@ -89,6 +89,8 @@ pub struct Caretaker {
     silent: BTreeMap<NodeId, MonoMillis>,
     /// Since when this leader tries to hand the lead over, and when it tried last.
     handing: Option<(MonoMillis, MonoMillis)>,
+    /// Learners that lack entries up to here are not promoted.
+    needed: Index,
 }
 
 impl Caretaker {
@@ -97,6 +99,12 @@ impl Caretaker {
         if wish.table >= self.wish.table {
             self.wish = wish;
         }
+    }
+
+    /// The next leader may keep no log before this entry. A learner that lacks few entries, but large ones, would
+    /// need a snapshot from it.
+    pub fn needs(&mut self, index: Index) {
+        self.needed = index;
     }
 
     /// Whether the newest table known wishes for a replica on `node`.
@@ -149,6 +157,7 @@ impl Caretaker {
         let has_all = |peer: &&PeerStatus| {
             peer.learner
                 && peer.state == ProgressState::Replicate
+                && peer.matched >= self.needed
                 && seen.last.0.saturating_sub(peer.matched.0) <= limits::PROMOTION_LAG_MAX
         };
         note_since(&mut self.steady, seen.peers.iter().filter(has_all), now);
@@ -236,12 +245,14 @@ impl Caretaker {
     /// This leader is named no more, and all else is done.
     fn leave(&mut self, seen: &Status, now: MonoMillis) -> Care {
         let (since, tried) = *self.handing.get_or_insert((now, MonoMillis(0)));
-        let heirs = seen
-            .peers
-            .iter()
-            .filter(|peer| !peer.learner && peer.active && peer.state == ProgressState::Replicate);
-        let heir = heirs.max_by_key(|peer| (peer.matched, std::cmp::Reverse(peer.id)));
-        match heir {
+        let is_heir = |peer: &&PeerStatus| {
+            !peer.learner && peer.active && peer.state == ProgressState::Replicate
+        };
+        let mut heirs = Vec::from_iter(seen.peers.iter().filter(is_heir));
+        heirs.sort_by_key(|peer| (std::cmp::Reverse(peer.matched), peer.id));
+        // Each is asked twice, then the next: who has the whole log may be far from having applied it, and declines.
+        let turn = (now.since(since) / (2 * HAND_OVER_AGAIN_MILLIS)) as usize;
+        match heirs.iter().cycle().nth(turn.min(limits::MEMBERS_MAX)) {
             Some(heir) if now.since(since) < HAND_OVER_MILLIS => {
                 if tried > MonoMillis(0) && now.since(tried) < HAND_OVER_AGAIN_MILLIS {
                     return Care::Wait;

@@ -211,6 +211,7 @@ fn a_leader_that_cannot_hand_over_goes_anyway() {
     assert_eq!(told(&caretaker.step(&seen, MonoMillis(1_000))), "hand over to n2");
     assert_eq!(told(&caretaker.step(&seen, MonoMillis(1_500))), "wait");
     assert_eq!(told(&caretaker.step(&seen, MonoMillis(2_100))), "hand over to n2");
+    assert_eq!(told(&caretaker.step(&seen, MonoMillis(3_200))), "hand over to n3");
     assert_eq!(told(&caretaker.step(&seen, MonoMillis(9_000))), "remove n1");
 }
 

@@ -9,7 +9,7 @@ use crate::actors::group::freshness::FRESHNESS;
 use crate::actors::group::passing::{Next, Passing, could_lead};
 use crate::ids::NodeId;
 use crate::limits;
-use crate::raft::{ProgressState, ReadContext, ReadState, Role};
+use crate::raft::{ReadContext, ReadState, Role};
 use crate::time::MonoMillis;
 
 /// Between two looks of the caretaker, milliseconds, unless something happens that concerns it.
@@ -94,12 +94,8 @@ impl Driver {
         let mut status = self.raft.status();
         // A core that has slept takes all for alive that were so when it fell asleep.
         status.peers.iter_mut().for_each(|peer| peer.active &= !self.neighbours.is_lost(peer.id));
-        // A learner that lacks few entries, but large ones, would need a snapshot from the next leader.
-        // The caretaker promotes nobody who is probed.
-        let far = self.log.index_before(LOG_FLOOR_BYTES / 2).unwrap_or_default().min(status.commit);
-        for peer in status.peers.iter_mut().filter(|peer| peer.learner && peer.matched < far) {
-            peer.state = ProgressState::Probe;
-        }
+        let kept = self.log.index_before(LOG_FLOOR_BYTES / 2).unwrap_or_default();
+        self.caretaker.needs(kept.min(status.commit));
         let care = self.caretaker.step(&status, now.mono);
         self.caring = care != Care::Rest;
         if self.caring {
