@@ -32,7 +32,7 @@ pub(in crate::kv) fn grammar_of_stored(level: u32) -> Grammar {
 }
 
 /// SHA-1 of a script's text: its name.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct Digest(pub [u8; 20]);
 
 impl Digest {

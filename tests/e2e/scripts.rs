@@ -9,6 +9,7 @@ use eraft::net::tls::{Identity, Role};
 
 use crate::cluster::Cluster;
 use crate::gate;
+use crate::reply::Reply;
 use crate::resp::request;
 
 #[test]
@@ -63,4 +64,23 @@ fn a_pipeline_of_scripts_without_an_end_is_over_after_a_few() {
         assert_eq!(client.command(&["GET", &key]).text(), ended.to_string());
         assert_eq!(client.command(&["EVAL", "return 1", "1", &key]).integer(), 1);
     }
+}
+
+#[test]
+fn a_transaction_finds_a_script_that_was_sent_to_another_group() {
+    let cluster = Cluster::start();
+    let (mut client, text) = (cluster.client(1), "return redis.call('incr', KEYS[1])");
+    let name = eraft::kv::Digest::of(text.as_bytes());
+    assert_eq!(client.command(&["EVAL", text, "1", "a"]), Reply::Integer(1));
+    let mut twice = |key: &str| {
+        let script = format!("EVALSHA {name} 1 {key}");
+        ["MULTI", &script, &script].iter().for_each(|line| _ = client.line(line));
+        client.line("EXEC")
+    };
+    // Their slots lie in both halves.
+    for key in ["b", "c", "d"] {
+        assert_eq!(twice(key).items(), [1, 2].map(Reply::Integer), "{key}");
+    }
+    cluster.client(1).line("SCRIPT FLUSH");
+    assert!(twice("b").to_string().contains("NOSCRIPT"));
 }

@@ -148,6 +148,13 @@ fn redis_cli_gets_functions_and_no_debugger(client: &mut Client) {
 }
 
 #[test]
+fn the_id_of_a_client_is_nobody_s_at_another_node() {
+    let cluster = Cluster::shared();
+    let ids = [1, 2, 3].map(|node| cluster.client(node).line("CLIENT ID").integer());
+    assert_eq!(ids.map(|id| id / 10_000_000_000), [0, 1, 2]);
+}
+
+#[test]
 fn the_use_of_a_key_is_known_at_every_node() {
     let cluster = Cluster::shared();
     let (mut user, mut asker) = (cluster.client(1), cluster.client(2));
@@ -159,6 +166,10 @@ fn the_use_of_a_key_is_known_at_every_node() {
     user.line(&many);
     assert!(frequency() < 20);
     says(&mut user, "CLIENT NO-TOUCH OFF", "+OK");
+    says(&mut user, "SELECT 1", "+OK");
+    user.line(&many);
+    assert!(frequency() < 20, "that is another key");
+    says(&mut user, "SELECT 0", "+OK");
     user.line(&many);
     assert!(frequency() > 20);
     says(&mut asker, "MULTI", "+OK");

@@ -147,7 +147,7 @@ async fn start(
 
     // Ports. All are bound before anything is promised.
     let (shutdown, _) = watch::channel(false);
-    let registry = Registry::new(descriptors.clients.min(budgets.clients), &budgets);
+    let registry = Registry::new(descriptors.clients.min(budgets.clients), &budgets).of_node(node);
     let ports = ports::bind_all(&settings, registry, &shutdown).map_err(StartError)?;
     let readiness = readiness(shared.clone(), &home, &settings);
 

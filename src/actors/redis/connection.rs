@@ -327,14 +327,15 @@ impl Connection {
             batch.turn.ready(error.into());
             return Ok(());
         }
-        command.draw(&mut || self.caller.port.random());
-        if let Some(rights) = self.caller.login.limits() {
-            command = command.limited(rights);
-        }
         let Some(bucket) = command.bucket() else {
             batch.turn.ready(ReplyError::err("a command without a key").into());
             return Ok(());
         };
+        command.draw(&mut || self.caller.port.random());
+        self.caller.port.registry.texts.see(&mut command, || self.caller.router.group_of(bucket));
+        if let Some(rights) = self.caller.login.limits() {
+            command = command.limited(rights);
+        }
         // Only the leader rings for those who wait.
         let waits = matches!(&command, Command::Words(words) if words.patience().is_some());
         let may_observe = self.readonly && !command.is_write() && !waits;

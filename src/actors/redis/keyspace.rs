@@ -50,6 +50,9 @@ pub(super) async fn script(caller: &Caller, command: ScriptCommand) -> Reply {
     if let ScriptCommand::Function(command) = command {
         return super::functions::run(caller, *command).await;
     }
+    if command == ScriptCommand::Flush {
+        caller.port.registry.texts.forget();
+    }
     let Some(routing) = caller.router.routing() else { return no_table().into() };
     let groups = if let ScriptCommand::Exists(_) = command {
         // Those without buckets run no scripts, and so know only what was loaded.
@@ -85,6 +88,7 @@ async fn counts(caller: &Caller) -> Result<Vec<(GroupId, u64)>, Reply> {
 
 /// Each group is drawn as often as its share of the keys.
 async fn random_key(caller: &Caller) -> Result<Reply, Reply> {
+    let mut drawn_in_vain = BTreeSet::new();
     for _ in 0..DRAWS_MAX {
         let counts = counts(caller).await?;
         let total: u64 = counts.iter().map(|(_, count)| count).sum();
@@ -98,11 +102,16 @@ async fn random_key(caller: &Caller) -> Result<Reply, Reply> {
         let command = random_key_of(caller, caller.database);
         match ask(caller, vec![group], command).await?.pop() {
             // Its keys have moved or gone since they were counted.
-            None | Some(Reply::Nil) => {}
+            None | Some(Reply::Nil) => drawn_in_vain.insert(group),
             Some(key) => return Ok(key),
-        }
+        };
     }
-    Ok(Reply::Nil)
+    if drawn_in_vain.is_empty() {
+        return Ok(Reply::Nil);
+    }
+    // A draw gives up among very many keys of other databases. A scan goes on.
+    let mut found = first(caller, &drawn_in_vain, caller.database, 1).await?;
+    Ok(found.pop().map_or(Reply::Nil, Reply::Bulk))
 }
 
 /// Asks a group for a key of a database, by lot.

@@ -40,6 +40,7 @@ mod sizes;
 mod slowlog;
 mod standing;
 mod survey;
+mod texts;
 mod together;
 mod transaction;
 mod turn;

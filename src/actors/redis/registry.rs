@@ -12,6 +12,7 @@ use super::latency::Spikes;
 use super::pause::Pause;
 use super::sizes::Sizes;
 use super::slowlog::SlowLog;
+use super::texts::Texts;
 use crate::actors::ear::Ear;
 use crate::actors::process;
 use crate::budgets::Budgets;
@@ -44,6 +45,7 @@ pub(crate) struct Registry {
     /// How large values are that clients get here, about.
     pub sizes: Sizes,
     connections: Mutex<Connections>,
+    pub(super) texts: Texts,
     last_id: AtomicU64,
     pub(super) slowlog: SlowLog,
     pub(super) spikes: Spikes,
@@ -168,6 +170,7 @@ impl Registry {
             queued: Arc::new(Room::new(budgets.seldom)),
             ahead: AheadRoom::new(budgets.seldom),
             sizes: Sizes::default(),
+            texts: Texts::default(),
             connections: Mutex::default(),
             last_id: AtomicU64::new(0),
             slowlog: SlowLog::default(),
@@ -183,6 +186,14 @@ impl Registry {
             awaited: Mutex::default(),
             census: Default::default(),
         }
+    }
+
+    /// Gives its clients ids that those of other nodes do not have: behind a balancer CLIENT KILL, UNBLOCK and TRACKING
+    /// REDIRECT would else meet a stranger. They stay below 2^53, which JavaScript can tell apart.
+    pub(crate) fn of_node(self, node: crate::ids::NodeId) -> Self {
+        const IDS_EACH: u64 = 10_000_000_000;
+        let first = u64::from(node.0.saturating_sub(1) % 100_000) * IDS_EACH;
+        Self { last_id: AtomicU64::new(first), ..self }
     }
 
     /// The newest census of this port's keys.

@@ -16,6 +16,7 @@ pub fn parse_at_port(found: Resolved, words: &[Bytes]) -> Answer<Parsed> {
     let spec = found.spec();
     let usual = match spec.name {
         "sort" => Some(with_last_store(words)),
+        "xreadgroup" => with_group_first(words),
         "getkeys" | "getkeysandflags" if words.get(2).is_some_and(|name| is(name, "SORT")) => {
             Some([&words[..2], &with_last_store(&words[2..])].concat())
         }
@@ -43,6 +44,19 @@ fn with_last_store(words: &[Bytes]) -> Vec<Bytes> {
         rest = more;
     }
     [head, store, &others, rest].concat()
+}
+
+/// The keys of XREADGROUP are sought behind its fourth word, and a group or a consumer may be called `streams`. `None`
+/// if GROUP is its first option already.
+#[must_use]
+pub fn with_group_first(words: &[Bytes]) -> Option<Vec<Bytes>> {
+    let mut at = 1;
+    while !is(words.get(at)?, "GROUP") {
+        let lengths = [("COUNT", 2), ("BLOCK", 2), ("NOACK", 1)];
+        at += lengths.iter().find(|(known, _)| is(&words[at], known))?.1;
+    }
+    let group = words.get(at..at + 3).filter(|_| at > 1)?;
+    Some([&words[..1], group, &words[1..at], &words[at + 3..]].concat())
 }
 
 /// `None` unless the seconds to wait are a hexadecimal number.

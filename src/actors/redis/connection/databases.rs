@@ -18,6 +18,9 @@ impl Connection {
     /// Makes what was asked for one on the keys of a database.
     pub(super) fn place(&self, parsed: Parsed, database: u8) -> Result<Parsed, ReplyError> {
         Ok(match parsed {
+            Parsed::Across(Command::Move { .. }, _) if self.caller.mode() == Mode::Here => {
+                return Err(ReplyError::err("MOVE is not allowed in cluster mode"));
+            }
             Parsed::Across(_, other) if other != 0 && self.caller.mode() == Mode::Here => {
                 let text = "Copying to another database is not allowed in cluster mode";
                 return Err(ReplyError::err(text));

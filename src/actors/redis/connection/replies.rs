@@ -166,7 +166,7 @@ impl Connection {
     /// What was queued counts when it is carried out.
     fn count(&self, pending: &Pending, took: Duration, end: End) {
         if !pending.is_queued || end != End::Done {
-            self.count_one(pending.found, &pending.request.arguments, took, end);
+            self.count_one(pending.database, pending.found, &pending.request.arguments, took, end);
         }
     }
 
@@ -174,14 +174,21 @@ impl Connection {
         let Reply::Array(replies) = reply else { return };
         for ((found, words), reply) in pending.within.words.iter().zip(replies) {
             let end = if matches!(reply, Reply::Error(_)) { End::Failed } else { End::Done };
-            self.count_one(Some(*found), words, took, end);
+            self.count_one(pending.database, Some(*found), words, took, end);
         }
     }
 
-    fn count_one(&self, found: Option<Resolved>, words: &[Bytes], took: Duration, end: End) {
+    fn count_one(
+        &self,
+        database: u8,
+        found: Option<Resolved>,
+        words: &[Bytes],
+        took: Duration,
+        end: End,
+    ) {
         tallies::count(found, took, end, self.caller.login.policy.tuning.tracks_latency);
         if let Some(found) = found.filter(|_| end != End::Rejected) {
-            self.touch(found, words);
+            self.touch(database, found, words);
         }
     }
 

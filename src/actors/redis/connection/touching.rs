@@ -2,6 +2,7 @@
 
 use super::{Connection, Pending};
 use crate::actors::rounds::Round;
+use crate::database::stored;
 use crate::kv::Reply;
 use crate::kv::parse::Resolved;
 use crate::kv::spec::Name;
@@ -13,7 +14,7 @@ const USE_LEVEL: u32 = 8;
 
 impl Connection {
     /// A command was carried out.
-    pub(super) fn touch(&self, found: Resolved, words: &[Bytes]) {
+    pub(super) fn touch(&self, database: u8, found: Resolved, words: &[Bytes]) {
         use Name::{
             Exists, ExpireTime, Memory, Object, PExpireTime, PTtl, Touch, Ttl, Type, Watch,
         };
@@ -25,7 +26,10 @@ impl Connection {
             _ => !self.no_touch,
         };
         if is_use {
-            found.spec().keys_of(words).for_each(|key| self.shared.uses.touch(key));
+            found.spec().keys_of(words).for_each(|key| match database {
+                0 => self.shared.uses.touch(key),
+                _ => self.shared.uses.touch(&stored(database, key)),
+            });
         }
     }
 
@@ -34,15 +38,17 @@ impl Connection {
         match (pending.found, reply) {
             (_, Reply::Array(replies)) => {
                 for ((found, words), reply) in pending.within.words.iter().zip(replies) {
-                    self.tell_use(*found, words, reply).await;
+                    self.tell_use(pending.database, *found, words, reply).await;
                 }
             }
-            (Some(found), reply) => self.tell_use(found, &pending.request.arguments, reply).await,
+            (Some(found), reply) => {
+                self.tell_use(pending.database, found, &pending.request.arguments, reply).await
+            }
             (None, _) => {}
         }
     }
 
-    async fn tell_use(&self, found: Resolved, words: &[Bytes], reply: &mut Reply) {
+    async fn tell_use(&self, database: u8, found: Resolved, words: &[Bytes], reply: &mut Reply) {
         let (name @ ("idletime" | "freq"), [_, _, key]) = (found.spec().name, words) else {
             return;
         };
@@ -50,9 +56,9 @@ impl Connection {
         if !is_there || self.caller.router.level() < USE_LEVEL {
             return;
         }
-        let [mut idle, mut count] = self.shared.uses.of(key);
-        for tally in Round::among_ports(&self.shared, PortMessage::Use(key.clone())).finish().await
-        {
+        let key = stored(database, key);
+        let [mut idle, mut count] = self.shared.uses.of(&key);
+        for tally in Round::among_ports(&self.shared, PortMessage::Use(key)).finish().await {
             if let Tally::Numbers(numbers) = tally
                 && let [seconds, times] = numbers[..]
             {

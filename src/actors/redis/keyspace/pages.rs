@@ -151,7 +151,7 @@ pub(super) fn from_start(count: u32, pattern: Option<Bytes>) -> ScanPage {
     ScanPage { cursor: 0, until: 0, count, pattern, kind: None }
 }
 
-/// About so many keys that these groups have of a database, or all if there are fewer.
+/// So many keys that these groups have of a database, or all if there are fewer.
 pub(in crate::actors::redis) async fn first(
     caller: &Caller,
     groups: &BTreeSet<GroupId>,
@@ -159,7 +159,7 @@ pub(in crate::actors::redis) async fn first(
     count: u32,
 ) -> Result<Vec<Bytes>, Reply> {
     let (mut found, mut walk) =
-        (Vec::new(), Walk::begin(caller, count, pattern_in(database, None))?);
+        (Vec::new(), Walk::begin(caller, KEYS_PAGE, pattern_in(database, None))?);
     walk.0.retain(|(group, _)| groups.contains(group));
     while found.len() < count as usize
         && let Some(keys) = walk.more(caller).await?
@@ -169,5 +169,6 @@ pub(in crate::actors::redis) async fn first(
             _ => None,
         }));
     }
+    found.truncate(count as usize);
     Ok(found)
 }
