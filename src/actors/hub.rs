@@ -3,13 +3,16 @@
 //! A message is brought once at most, in the order in which each publisher sent them. Who does not take them is
 //! let go, so that a slow client costs a bounded amount of memory, and so do all together.
 
+use super::bulletins::Dates;
 use super::ear::{Ear, Heard, Kept};
+use super::tardy::Tardy;
 use crate::ids::NodeId;
 use crate::kv::{Question, Topic, glob};
 use crate::net::message::Tally;
+use crate::time::MonoMillis;
 use bytes::Bytes;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use tokio::sync::mpsc;
@@ -29,7 +32,8 @@ pub(crate) struct Hub {
     last: AtomicU64,
     /// Questions to other nodes, by number: who waits for the answers.
     asked: Mutex<BTreeMap<u64, Answers>>,
-    silent: Mutex<BTreeSet<NodeId>>,
+    tardy: Mutex<Tardy>,
+    pub(super) dates: Dates,
 }
 
 /// Where the answers to a question go.
@@ -45,7 +49,8 @@ impl Hub {
             kept_max,
             last: AtomicU64::default(),
             asked: Mutex::default(),
-            silent: Mutex::default(),
+            tardy: Mutex::default(),
+            dates: Dates::default(),
         }
     }
 
@@ -147,16 +152,16 @@ impl Hub {
     }
 
     /// A peer has answered.
-    pub(crate) fn heard(&self, from: NodeId, number: u64, tally: Tally) {
-        self.silent().remove(&from);
+    pub(crate) fn heard(&self, from: NodeId, number: u64, tally: Tally, now: MonoMillis) {
+        self.tardy().heard(from, number, now);
         if let Some(asker) = self.asked().get(&number) {
             let _ = asker.send((from, tally));
         }
     }
 
-    /// Nodes that have not answered lately, and are not waited for.
-    pub(crate) fn silent(&self) -> MutexGuard<'_, BTreeSet<NodeId>> {
-        self.silent.lock().unwrap_or_else(PoisonError::into_inner)
+    /// Nodes that have not answered lately.
+    pub(super) fn tardy(&self) -> MutexGuard<'_, Tardy> {
+        self.tardy.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Expects answers to a question: its number.

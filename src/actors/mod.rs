@@ -8,6 +8,7 @@
 pub mod apply;
 mod beat;
 pub mod board;
+mod bulletins;
 pub mod clocks;
 mod comparing;
 mod comparisons;
@@ -52,6 +53,7 @@ pub mod shared;
 pub mod snapshots;
 mod supervision;
 mod tallies;
+mod tardy;
 mod threads;
 mod trackers;
 mod uses;

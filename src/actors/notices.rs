@@ -2,6 +2,7 @@
 //! ports of other nodes tell this one.
 
 use crate::actors::board::Board;
+use crate::actors::bulletins;
 use crate::actors::peers::frames_of;
 use crate::actors::shared::Shared;
 use crate::actors::tallies::{self, Counter};
@@ -63,12 +64,17 @@ fn tell_calls(shared: &Shared, group: GroupId, index: Index, calls: Calls) {
     }
 }
 
+/// Cuts messages into frames. A peer gives out a frame in one go, perhaps to thousands. But a lane has only so many
+/// places.
+pub(super) fn frames<T: Clone>(messages: Vec<T>, news: impl Fn(&T) -> &News) -> Vec<Vec<T>> {
+    let most = messages.len().div_ceil(FRAMES_MAX).max(turnstile::MESSAGES_MAX);
+    let bytes_of = |one: &T| news(one).bytes() + size_of::<T>();
+    messages.chunks(most).flat_map(|some| frames_of(some.to_vec(), bytes_of)).collect()
+}
+
 /// Brings messages to the listeners of all nodes.
 pub(super) fn publish(shared: &Shared, news: Vec<News>) {
-    // A peer gives out a frame in one go, perhaps to thousands. But a lane has only so many places.
-    let most = news.len().div_ceil(FRAMES_MAX).max(turnstile::MESSAGES_MAX);
-    let bytes_of = |one: &News| one.channel.len() + one.payload.len() + 16;
-    for news in news.chunks(most).flat_map(|some| frames_of(some.to_vec(), bytes_of)) {
+    for news in frames(news, |one| one) {
         let message = PeerMessage::Ports(0, PortMessage::Events(news.clone()));
         // Without room they are lost, as any message may be.
         shared.peers.control_each(shared.peers.connected(), &message);
@@ -115,6 +121,7 @@ pub(super) fn hear(shared: &Shared, from: NodeId, number: u64, message: PortMess
             }
             Vec::new()
         }
+        PortMessage::Bulletin(bulletin) => bulletins::hear(shared, bulletin),
         PortMessage::Use(key) => shared.uses.of(&key).into(),
         PortMessage::Follow(mut groups) => {
             groups.retain(|group| {

@@ -1,22 +1,42 @@
 //! Questions about listeners that go round all nodes, and messages, which are such.
 
-use crate::actors::notices;
 use crate::actors::shared::Shared;
+use crate::actors::{bulletins, notices, tardy};
 use crate::ids::NodeId;
 use crate::kv::{News, Question};
-use crate::net::message::{PUBSUB_PROTOCOL, PeerMessage, PortMessage, Tally};
+use crate::net::message::{Bulletin, PUBSUB_PROTOCOL, PeerMessage, PortMessage, Tally};
 use crate::shard::SETTINGS_LEVEL;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// How long other nodes are waited for. One that is silent is not waited for again until it is heard.
-const PATIENCE: Duration = Duration::from_millis(100);
-/// The same for a [`PortMessage`], and for room on the way: longer than it takes to find that a node is lost.
-const PORTS_PATIENCE: Duration = Duration::from_secs(2);
-/// Between two looks for room.
+/// How long other nodes are waited for when they are told a message. See [`tardy`] for those that are not.
+const PATIENCE: Duration = Duration::from_millis(tardy::PATIENCE_MILLIS);
+/// The same for other questions, and for room on the way: longer than it takes to find that a node is lost.
+const LONG_PATIENCE: Duration = Duration::from_secs(2);
+/// For so long after its start a node lets new listeners wait for its peers, milliseconds. Those dial again after
+/// half a second at most.
+const MEETING_MILLIS: u64 = 3_000;
+/// Between two looks for room, or for peers.
 const LOOK: Duration = Duration::from_millis(1);
+
+/// Publishers that are faster than a link wait, and leave half of it to others.
+pub(super) async fn await_room(shared: &Shared, patience: Duration) {
+    let is_crowded = || shared.peers.crowded().iter().any(|it| !shared.health().is_lost(*it));
+    let began = tokio::time::Instant::now();
+    while is_crowded() && began.elapsed() < patience {
+        tokio::time::sleep(LOOK).await;
+    }
+}
+
+/// Waits until a node that has just started is reached by the messages of all others.
+pub(super) async fn await_peers(shared: &Shared) {
+    let lacks_any = || shared.peers.connected().len() < shared.peers.all().len();
+    while shared.mono().0 < MEETING_MILLIS && lacks_any() {
+        tokio::time::sleep(LOOK).await;
+    }
+}
 
 /// A question on its way through the nodes.
 pub(crate) struct Round {
@@ -25,7 +45,8 @@ pub(crate) struct Round {
     /// This node's answer to a question about listeners.
     own: Option<Tally>,
     missing: BTreeSet<NodeId>,
-    end: tokio::time::Instant,
+    began: tokio::time::Instant,
+    patience: Duration,
     answers: mpsc::UnboundedReceiver<(NodeId, Tally)>,
 }
 
@@ -33,24 +54,30 @@ impl Round {
     /// Asks all nodes; messages are on their way when this returns.
     pub(crate) fn begin(shared: &Arc<Shared>, question: Question) -> Self {
         let own = shared.hub.answer(&question);
-        Self::of(shared, Some(own), PATIENCE, |number| PeerMessage::Ask(number, question))
+        let patience =
+            if matches!(question, Question::Publish(_)) { PATIENCE } else { LONG_PATIENCE };
+        Self::of(shared, Some(own), patience, |number| PeerMessage::Ask(number, question))
     }
 
-    /// Sends a client's message. Publishers that are faster than a link wait, and leave half of it to others.
+    /// Tells all nodes what a group has published.
+    pub(super) fn of_bulletin(shared: &Arc<Shared>, bulletin: Bulletin) -> Self {
+        let message = |number| PeerMessage::Ports(number, PortMessage::Bulletin(bulletin.clone()));
+        let mut round = Self::of(shared, None, PATIENCE, message);
+        round.own = Some(Tally::Numbers(bulletins::hear(shared, bulletin)));
+        round
+    }
+
+    /// Sends a client's message.
     pub(crate) async fn publish(shared: &Arc<Shared>, news: News) -> Self {
         // A pipeline of them is much work where many listen, and awaits nothing.
         tokio::task::coop::consume_budget().await;
-        let is_crowded = || shared.peers.crowded().iter().any(|it| !shared.health().is_lost(*it));
-        let began = tokio::time::Instant::now();
-        while is_crowded() && began.elapsed() < PORTS_PATIENCE {
-            tokio::time::sleep(LOOK).await;
-        }
+        await_room(shared, LONG_PATIENCE).await;
         Self::begin(shared, Question::Publish(news))
     }
 
     /// Asks the other nodes something that is worth waiting longer for.
     pub(crate) fn among_ports(shared: &Arc<Shared>, message: PortMessage) -> Self {
-        Self::of(shared, None, PORTS_PATIENCE, |number| PeerMessage::Ports(number, message))
+        Self::of(shared, None, LONG_PATIENCE, |number| PeerMessage::Ports(number, message))
     }
 
     fn of(
@@ -61,16 +88,18 @@ impl Round {
     ) -> Self {
         let (sender, answers) = mpsc::unbounded_channel();
         let number = shared.hub.expect(sender);
-        let message = message(number);
-        let peers = shared.peers.connected().into_iter();
-        let speaks = peers.filter(|peer| shared.peers.speaks(*peer, PUBSUB_PROTOCOL));
-        let told = speaks.filter(|peer| shared.peers.control(*peer, &message).is_ok());
-        let missing = told.collect();
-        let end = tokio::time::Instant::now() + patience;
-        Self { shared: shared.clone(), number, own, missing, end, answers }
+        shared.hub.tardy().asked(number, shared.mono());
+        let mut peers = shared.peers.connected();
+        peers.retain(|peer| shared.peers.speaks(*peer, PUBSUB_PROTOCOL));
+        let mut missing = BTreeSet::from_iter(peers.iter().copied());
+        for untold in shared.peers.control_each(peers, &message(number)) {
+            missing.remove(&untold);
+        }
+        let began = tokio::time::Instant::now();
+        Self { shared: shared.clone(), number, own, missing, began, patience, answers }
     }
 
-    /// Sends messages on their way; who hears them, nobody asks.
+    /// Sends on what scripts have published below feature level 24; who hears it, nobody asks.
     pub(crate) fn send(shared: &Arc<Shared>, news: Vec<News>) {
         if shared.routing().is_some_and(|it| it.table().feature_level >= SETTINGS_LEVEL) {
             // Together: a script may have more than a lane has places.
@@ -81,23 +110,23 @@ impl Round {
 
     /// What they say, as far as they do so in time.
     pub(crate) async fn finish(mut self) -> Vec<Tally> {
-        let is_among_ports = self.own.is_none();
         let mut all: Vec<_> = self.own.take().into_iter().collect();
-        if is_among_ports {
+        if self.patience == PATIENCE {
+            let tardy = self.shared.hub.tardy();
+            self.missing.retain(|peer| !tardy.is_silent(*peer));
+        } else {
             // A node that was slow once is still waited for.
             self.missing.retain(|peer| !self.shared.is_mute(*peer));
-        } else {
-            let silent = self.shared.hub.silent();
-            self.missing.retain(|peer| !silent.contains(peer));
         }
         while !self.missing.is_empty() {
-            match tokio::time::timeout_at(self.end, self.answers.recv()).await {
+            match tokio::time::timeout_at(self.began + self.patience, self.answers.recv()).await {
                 Ok(Some((from, tally))) => {
                     self.missing.remove(&from);
                     all.push(tally);
                 }
                 _ => {
-                    self.shared.hub.silent().extend(&self.missing);
+                    let mut tardy = self.shared.hub.tardy();
+                    self.missing.iter().for_each(|peer| tardy.missed(*peer));
                     break;
                 }
             }
@@ -107,11 +136,7 @@ impl Round {
 
     /// How many have heard it.
     pub(crate) async fn count(self) -> i64 {
-        let counts = self.finish().await.into_iter().map(|tally| match tally {
-            Tally::Numbers(numbers) => numbers.iter().sum(),
-            Tally::Names(_) => 0_u64,
-        });
-        i64::try_from(counts.sum::<u64>()).unwrap_or(i64::MAX)
+        i64::try_from(self.finish().await.iter().map(Tally::sum).sum::<u64>()).unwrap_or(i64::MAX)
     }
 }
 

@@ -2,8 +2,9 @@
 //! callbacks that bring completions back.
 
 use crate::actors::apply::{
-    ApplyCommand, ApplyInboxes, ApplySink, Failure, Holdings, OnView, Source, Stats,
+    ApplyCommand, ApplyInboxes, ApplySink, Failure, Holdings, OnView, Publication, Source, Stats,
 };
+use crate::actors::bulletins;
 use crate::actors::comparing;
 use crate::actors::group::event::{Applied, Call, Event, ReplyTo};
 use crate::actors::group::message::GroupMessage;
@@ -327,6 +328,8 @@ pub(super) struct NodeSink {
     overlay_bytes: usize,
     /// When the work began of which notices come next.
     began: Instant,
+    /// Where it waits for other nodes.
+    runtime: tokio::runtime::Handle,
     fatal: Fatal,
 }
 
@@ -356,6 +359,7 @@ impl NodeSink {
             metrics,
             overlay_bytes: 0,
             began: Instant::now(),
+            runtime: tokio::runtime::Handle::current(),
             fatal,
         }
     }
@@ -383,6 +387,10 @@ impl ApplySink for NodeSink {
             Counter::ExpiryNanos.add_time(self.began.elapsed());
         }
         notices::spread(&self.shared, group, index, notices);
+    }
+
+    fn publish(&mut self, group: GroupId, ahead: i64, publication: Publication) {
+        self.runtime.spawn(bulletins::tell(&self.shared, group, ahead, publication));
     }
 
     fn clock(&mut self) -> MonoMillis {

@@ -11,6 +11,7 @@ mod options;
 use super::acl::Rights;
 use super::eval::{Eval, ScriptCommand};
 use super::functions::FunctionCommand;
+use super::pubsub::News;
 use super::spec::flag;
 use super::whole::ClusterWide;
 use super::words::Words;
@@ -230,6 +231,8 @@ pub enum Command {
     /// Answered with the buckets that the group serves, a list of [`crate::shard::BucketRange`], and how many keys
     /// each database has in them. From feature level 17 on.
     ServedSizes,
+    /// PUBLISH within a transaction that writes: see [`super::Said`]. From feature level 24 on.
+    Publish(News),
 }
 
 impl Command {
@@ -311,7 +314,8 @@ impl Command {
             Self::Move { .. }
             | Self::FlushDatabase { .. }
             | Self::Compare { .. }
-            | Self::Save { .. } => true,
+            | Self::Save { .. }
+            | Self::Publish(_) => true,
             Self::DbSizes | Self::ServedSizes | Self::RandomKeyOf { .. } => false,
             Self::Words(words) | Self::Within { words, .. } => words.is_write(),
             Self::Together { commands, .. } => commands.iter().any(Self::is_write),
@@ -371,6 +375,7 @@ impl Command {
             | Self::FlushDatabase { .. }
             | Self::Compare { .. }
             | Self::Save { .. }
+            | Self::Publish(_)
             | Self::Flush => false,
             _ => self.is_write(),
         }
@@ -410,6 +415,7 @@ impl Command {
             }
             Self::Scan(page) => page.pattern.as_ref().map_or(0, Bytes::len),
             Self::Words(words) | Self::Within { words, .. } => words.bytes(),
+            Self::Publish(news) => news.bytes(),
             Self::Eval(eval) => eval.bytes(),
             Self::Call { function, eval } => function.len() + eval.bytes(),
             Self::Traced(command) => command.bytes(),

@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 
 /// The version of the entries of a feature level, and of later ones up to the next line. All replicas know that level,
 /// and carry commands out as it says.
-const VERSIONS: [(u8, u32); 19] = [
+const VERSIONS: [(u8, u32); 20] = [
     (2, 1),
     (3, 4),
     (4, 5),
@@ -41,6 +41,7 @@ const VERSIONS: [(u8, u32); 19] = [
     (18, 21),
     (19, 22),
     (20, 23),
+    (21, 24),
 ];
 const NEWEST: u8 = VERSIONS[VERSIONS.len() - 1].0;
 const COMMAND: u8 = 0;

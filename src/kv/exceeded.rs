@@ -11,6 +11,18 @@ pub(super) const TIME: &str = "the command takes too long";
 pub(super) const SCRIPT: &str = "the script was ended";
 pub(super) const SCRIPT_MESSAGES: &str = "the script publishes too much";
 pub(super) const SCRIPT_WRITES: &str = "the script and the commands sent with it write too much";
+pub(super) const SWAP: &str = "SWAPDB goes through ";
+pub(super) const FLUSH: &str = "the database has more than ";
+pub(super) const KEY: &str = "key is larger than ";
 
-pub(super) const ALL: [&str; 8] =
-    [REPLY, VALUE, COPY, RESTORE, TIME, SCRIPT, SCRIPT_MESSAGES, SCRIPT_WRITES];
+/// From this feature level on the last three count, and so do keys of several groups and a full disk.
+const MORE_LEVEL: u32 = 24;
+
+/// Whether an error stops a transaction of this feature level.
+pub(super) fn is_one(code: &str, text: &str, level: u32) -> bool {
+    let is_among = |starts: &[&str]| starts.iter().any(|start| text.starts_with(start));
+    code == "TRYAGAIN"
+        || is_among(&[REPLY, VALUE, COPY, RESTORE, TIME, SCRIPT, SCRIPT_MESSAGES, SCRIPT_WRITES])
+        || level >= MORE_LEVEL
+            && (is_among(&[SWAP, FLUSH, KEY]) || matches!(code, "CROSSSLOT" | "OOM"))
+}

@@ -52,7 +52,7 @@ pub use machine::{
     ApplyError, Cut, DamagedRow, FLUSHED_MAX, FORESEEN_COMMANDS, Finding, Genesis, Machine,
     MachineStats, Moment, OpenError, PageError, Programs, Rehearsal, Saved, StateDigest,
 };
-pub use pubsub::{News, Question, Topic};
+pub use pubsub::{News, Question, SAID_LEVEL, Said, Topic};
 pub use reply::{Redirect, Reply, ReplyError};
 pub use session::{SessionLimits, SessionRef, kept_bytes, refused_by_time};
 pub use trace::{Trace, surely_changes};

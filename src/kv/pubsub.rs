@@ -25,6 +25,29 @@ pub struct News {
     pub is_sharded: bool,
 }
 
+impl News {
+    /// Of its channel and what it says.
+    #[must_use]
+    pub fn bytes(&self) -> usize {
+        self.channel.len() + self.payload.len()
+    }
+}
+
+/// From this feature level on entries have [`Said`]. Below it their messages are part of their replies.
+pub const SAID_LEVEL: u32 = 24;
+
+/// What a script or a transaction has published. The group's leader sends it on, so that all hear the messages of a
+/// group in the order of its log.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Said {
+    /// The message.
+    pub news: News,
+    /// Which of the entry's replies is that of its command.
+    pub reply: usize,
+    /// Of a transaction's PUBLISH: where in that reply the number of listeners belongs. The machine has put 0 there.
+    pub place: Option<usize>,
+}
+
 /// What each node is asked.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Question {

@@ -48,8 +48,8 @@ pub enum Reply {
     Redirect(Redirect),
     /// Pairs in a list: a list of two each, in RESP2 a flat one.
     Pairs(Vec<(Reply, Reply)>),
-    /// What a script published, which is sent on its way by whoever asked, and its reply. A client never sees
-    /// it.
+    /// What a script published, and its reply. Below feature level 24 it is sent on its way by whoever asked. A
+    /// client never sees it.
     Published(Vec<News>, Box<Reply>),
     /// Pairs; in RESP2 a list of lists of two.
     Lists(Vec<(Reply, Reply)>),
@@ -355,12 +355,10 @@ impl Reply {
     }
 
     /// Whether it is an error that Redis would not have given: a command, or one of a script, has met a limit.
-    pub(super) fn is_of_limit(&self) -> bool {
+    pub(super) fn is_of_limit(&self, level: u32) -> bool {
         match self {
-            Self::Published(_, reply) => reply.is_of_limit(),
-            Self::Error(ReplyError { code, text }) => {
-                code == "TRYAGAIN" || exceeded::ALL.iter().any(|start| text.starts_with(start))
-            }
+            Self::Published(_, reply) => reply.is_of_limit(level),
+            Self::Error(ReplyError { code, text }) => exceeded::is_one(code, text, level),
             _ => false,
         }
     }
@@ -413,7 +411,7 @@ impl Reply {
             }
             Self::Error(error) => FIXED + error.code.len() + error.text.len(),
             Self::Published(news, reply) => {
-                let news = news.iter().map(|one| one.channel.len() + one.payload.len() + 8);
+                let news = news.iter().map(|one| one.bytes() + 8);
                 FIXED + news.sum::<usize>() + reply.bytes()
             }
             Self::Ok

@@ -5,7 +5,8 @@ use crate::gate;
 use crate::nodes::NODES;
 use crate::reply::Reply;
 use crate::resp::Client;
-use crate::talk::{self, says};
+use crate::stop::Stop;
+use crate::talk::{self, eventually, says};
 
 /// The texts of the next thing that a client gets.
 fn next(client: &mut Client) -> Vec<String> {
@@ -49,6 +50,55 @@ fn messages_reach_listeners_at_every_node() {
         // Only these commands are left to a listener, in the older protocol.
         let refusal = client.line("GET k").to_string();
         assert!(refusal.contains("only (P|S)SUBSCRIBE"), "{refusal}");
+    }
+}
+
+/// Adds a word to a list and publishes it, at one moment.
+fn log_and_publish(client: &mut Client, word: &str, by_script: bool) {
+    const SCRIPT: &str =
+        "redis.call('rpush', KEYS[1], ARGV[1]) redis.call('publish', 'c', ARGV[1])";
+    if by_script {
+        client.command(&["EVAL", SCRIPT, "1", "log", word]);
+    } else {
+        for line in ["MULTI", &format!("RPUSH log {word}"), &format!("PUBLISH c {word}"), "EXEC"] {
+            client.line(line);
+        }
+    }
+}
+
+#[test]
+fn messages_are_heard_once_and_in_the_order_of_their_writes_also_when_the_leader_dies() {
+    let cluster = Cluster::start_plain(gate::half());
+    let leader = cluster.wait_until_settled().group(1).leader.expect("it has one");
+    let others = Vec::from_iter((1..=NODES).filter(|node| *node != leader));
+    let mut listeners = Vec::from_iter(others.iter().map(|node| cluster.client(*node)));
+    listeners.iter_mut().for_each(|listener| _ = listener.line("SUBSCRIBE c"));
+    let (mut asker, stop) = (cluster.client(others[0]), Stop::new());
+    std::thread::scope(|scope| {
+        let _end = stop.at_end();
+        for writer in 0..16 {
+            let (mut client, stop) = (cluster.client(others[writer % 2]), &stop);
+            scope.spawn(move || {
+                for number in (0_u64..).take_while(|_| !stop.told()) {
+                    log_and_publish(&mut client, &format!("{writer}:{number}"), writer < 8);
+                }
+            });
+        }
+        let mut await_writes = || {
+            let mut length = || asker.line("LLEN log").text().parse::<u64>().ok();
+            let before = talk::until("it is served", &mut length);
+            eventually("writes are done", || length() > Some(before + 500));
+        };
+        await_writes();
+        cluster.kill(leader);
+        await_writes();
+    });
+    log_and_publish(&mut asker, "last", true);
+    let log = asker.line("LRANGE log 0 -1");
+    for listener in &mut listeners {
+        for (at, word) in log.items().iter().enumerate() {
+            assert_eq!(next(listener)[2], word.to_string(), "the message at {at}");
+        }
     }
 }
 

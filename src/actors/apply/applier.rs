@@ -3,6 +3,7 @@
 mod lives;
 mod notices;
 mod opening;
+mod publishing;
 mod reads;
 mod storing;
 mod waits;
@@ -10,6 +11,7 @@ mod waits;
 use super::command::{ApplyCommand, ApplySink, Birth, Failure, OnView, Reply, Source};
 use super::live::{GroupLife, Live};
 use super::machine::{Control, Machine, set_control};
+use super::publication::Publication;
 use super::waiting::Waiting;
 use crate::actors::group::event::{Applied, ApplyItem, ReplyTo, Route};
 use crate::actors::snapshots::View;
@@ -24,6 +26,7 @@ use crate::shard::BucketRange;
 use crate::store::state::{Batch, Command, Overlay};
 use crate::time::{MonoMillis, UnixMillis};
 use bytes::Bytes;
+use publishing::Untold;
 use reads::not_read;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -77,6 +80,8 @@ pub struct Applier<S> {
     /// When the sink was last told what is done in it, or else its beginning.
     reported_at: MonoMillis,
     answers: Vec<(ReplyTo, Answer)>,
+    publications: BTreeMap<GroupId, Publication>,
+    untold: Untold,
     entries: u64,
     commands: u64,
 }
@@ -100,6 +105,8 @@ struct Hosted {
     waiting: Waiting,
     /// The last term in which this replica led.
     led: Option<Term>,
+    /// It still does.
+    leads: bool,
 }
 
 impl Hosted {
@@ -154,6 +161,8 @@ impl<S: ApplySink> Applier<S> {
             now: MonoMillis(0),
             reported_at: MonoMillis(0),
             answers: Vec::new(),
+            publications: BTreeMap::new(),
+            untold: Untold::default(),
             entries: 0,
             commands: 0,
         }
@@ -302,12 +311,18 @@ impl<S: ApplySink> Applier<S> {
                     self.end_notices(group, true);
                 }
                 ApplyItem::LeadBegan(term) => {
-                    self.groups.entry(group).and_modify(|hosted| hosted.led = Some(term));
+                    self.groups
+                        .entry(group)
+                        .and_modify(|it| (it.led, it.leads) = (Some(term), true));
+                    self.tell_untold(group);
                 }
                 ApplyItem::Arrived(to, unit) => {
                     self.groups.entry(group).and_modify(|it| it.waiting.arrived((to, unit)));
                 }
-                ApplyItem::LeadEnded => self.send_away(group, Refusal::NotLeader(None)),
+                ApplyItem::LeadEnded => {
+                    self.groups.entry(group).and_modify(|hosted| hosted.leads = false);
+                    self.send_away(group, Refusal::NotLeader(None));
+                }
                 ApplyItem::Ahead(millis) => {
                     let hosted = self.groups.get_mut(&group);
                     if let Some(machine) = hosted.and_then(|hosted| hosted.machine.as_mut()) {
@@ -405,6 +420,7 @@ impl<S: ApplySink> Applier<S> {
                     self.commands += replies.len() as u64;
                     self.end_notices(group, is_own);
                     self.route(replies, routes);
+                    self.note_said(group, is_own, routes);
                     if let Some(moment) = moment {
                         self.view_for(group, entry.index, moment);
                     }
@@ -486,6 +502,7 @@ impl<S: ApplySink> Applier<S> {
     fn report(&mut self) {
         self.report_holdings();
         self.call_waiting();
+        self.publish();
         if !self.answers.is_empty() {
             self.sink.answers(std::mem::take(&mut self.answers));
         }

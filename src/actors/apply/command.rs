@@ -1,5 +1,6 @@
 //! What the apply thread is asked, and what it tells.
 
+use super::publication::Publication;
 use crate::actors::group::event::{Applied, ApplyItem, Call, ReplyTo};
 use crate::actors::snapshots::View;
 use crate::ids::{Bucket, Epoch, Generation, GroupId, Index};
@@ -13,6 +14,7 @@ use crate::shard::{BucketRange, OwnerClaim, Table};
 use crate::store::state::{BatchNumber, Command, StateView};
 use crate::time::{MonoMillis, UnixMillis};
 use bytes::Bytes;
+use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
@@ -286,6 +288,12 @@ pub trait ApplySink: Send {
     }
     /// What was noted while a group's state came to this entry, or was read there; before the answers.
     fn notices(&mut self, _: GroupId, _: Index, _: Notices) {}
+    /// Messages of a group that is led here, and whose time is so far ahead of the clocks. Where nobody listens, their
+    /// answers need not wait.
+    fn publish(&mut self, _: GroupId, _ahead: i64, publication: Publication) {
+        let withheld = publication.withheld.into_iter();
+        self.answers(withheld.map(|one| one.release(&BTreeMap::new())).collect());
+    }
     /// So many units of reads were refused because their lease had ended: see [`Event::LeaseLate`].
     ///
     /// [`Event::LeaseLate`]: crate::actors::group::event::Event::LeaseLate

@@ -11,6 +11,7 @@ mod command;
 mod inboxes;
 mod live;
 mod machine;
+mod publication;
 #[cfg(test)]
 mod tests;
 mod thread;
@@ -23,4 +24,5 @@ pub use command::{
 };
 pub use inboxes::ApplyInboxes;
 pub use live::{Forgotten, Live};
+pub use publication::{Publication, Withheld};
 pub use thread::{ApplyInbox, ApplyThread};

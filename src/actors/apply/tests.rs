@@ -1,6 +1,10 @@
 //! The applier on a store whose reads can be made to fail and whose writes can be held back.
 
-use super::{Applier, ApplyCommand, ApplySink, Birth, Failure, Holdings, Live, Opened, Stats};
+mod publishing;
+
+use super::{
+    Applier, ApplyCommand, ApplySink, Birth, Failure, Holdings, Live, Opened, Publication, Stats,
+};
 use crate::actors::group::event::{Applied, ApplyItem, Call, ConfirmedRead, ReplyTo, Route};
 use crate::ids::{Bucket, Epoch, Generation, GroupId, Index, NodeId, Term};
 use crate::kv::{Command as Keys, EntryBuilder, Genesis, Reply};
@@ -26,6 +30,7 @@ struct Heard {
     applied: Vec<(GroupId, Index)>,
     failed: Vec<(GroupId, Failure)>,
     commands: VecDeque<Command>,
+    publications: Vec<Publication>,
 }
 
 #[derive(Clone, Default)]
@@ -38,6 +43,10 @@ impl ApplySink for Ear {
 
     fn answers(&mut self, mut answers: Vec<(ReplyTo, Answer)>) {
         self.0.lock().unwrap().answers.append(&mut answers);
+    }
+
+    fn publish(&mut self, _: GroupId, _: i64, publication: Publication) {
+        self.0.lock().unwrap().publications.push(publication);
     }
 
     fn called(&mut self, _: GroupId, _: Vec<Call>) {}

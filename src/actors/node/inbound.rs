@@ -196,7 +196,9 @@ impl NodeInbound {
                 notices::hear(&self.shared, from, number, message)
             }
             PeerMessage::Leads(claims) => self.shared.finding.guesses.hear(from, &claims),
-            PeerMessage::Tell(number, tally) => self.shared.hub.heard(from, number, tally),
+            PeerMessage::Tell(number, tally) => {
+                self.shared.hub.heard(from, number, tally, self.shared.mono())
+            }
             PeerMessage::LeftBehind { group, era, leader } => {
                 // Full: it is told again when it next speaks.
                 let _ = self.shared.try_send(group, GroupMessage::LeftBehind(era, leader));

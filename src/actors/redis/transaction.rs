@@ -2,7 +2,7 @@
 
 use crate::kv::acl::Rights;
 use crate::kv::parse::{ConnectionCommand, Parsed, Resolved, ServerCommand, Split};
-use crate::kv::{Command, News, Reply, ReplyError};
+use crate::kv::{Command, News, Reply, ReplyError, SAID_LEVEL};
 use crate::limits;
 use bytes::Bytes;
 use indexmap::IndexMap;
@@ -60,6 +60,12 @@ enum Shape {
     Ready(Reply),
     /// With what comes of it when the rest is done.
     Later(Later),
+}
+
+impl Shape {
+    fn later(&self) -> Option<&Later> {
+        if let Self::Later(later) = self { Some(later) } else { None }
+    }
 }
 
 /// What is no matter of keys: it follows when those are done.
@@ -200,8 +206,8 @@ impl Transaction {
     }
 
     /// EXEC: what is to be carried out, or the answer.
-    pub(super) fn exec(&mut self) -> Result<Exec, Reply> {
-        let Some(queue) = self.queue.take() else {
+    pub(super) fn exec(&mut self, level: u32) -> Result<Exec, Reply> {
+        let Some(mut queue) = self.queue.take() else {
             return Err(ReplyError::err("EXEC without MULTI").into());
         };
         let watched = Vec::from_iter(std::mem::take(&mut self.watched));
@@ -214,6 +220,9 @@ impl Transaction {
             // Not nil: the connection may have gone to somebody who watches nothing, and looks for no nil.
             let text = "Transaction discarded because a WATCH before it has failed.";
             return Err(ReplyError::new("EXECABORT", text).into());
+        }
+        if level >= SAID_LEVEL {
+            queue.take_news_along();
         }
         let Queue { commands, shapes, words, .. } = queue;
         self.executed.words = words;
@@ -235,7 +244,7 @@ impl Queue {
     fn push(&mut self, parsed: Parsed) -> Result<(), ReplyError> {
         match &parsed {
             Parsed::Answer(reply) => self.weigh(reply.bytes())?,
-            Parsed::Publish(news) => self.weigh(news.channel.len() + news.payload.len())?,
+            Parsed::Publish(news) => self.weigh(news.bytes())?,
             Parsed::Connection(_) | Parsed::Server(_) => self.weigh(0)?,
             // They are weighed as they are added.
             _ => {}
@@ -282,6 +291,30 @@ impl Queue {
         Ok(())
     }
 
+    /// Messages that tell of writes become part of them, to be heard in their order. Not if something else follows the
+    /// keys: it may be the SUBSCRIBE that is to hear them.
+    fn take_news_along(&mut self) {
+        let mut later = self.shapes.iter().filter_map(Shape::later).peekable();
+        let is_only_news = later.peek().is_some() && later.all(|it| matches!(it, Later::News(_)));
+        if !is_only_news || !self.commands.iter().any(Command::is_write) {
+            return;
+        }
+        let mut others = std::mem::take(&mut self.commands).into_iter();
+        for shape in &mut self.shapes {
+            match shape {
+                Shape::One => self.commands.extend(others.next()),
+                Shape::Split(split) => {
+                    self.commands.extend(others.by_ref().take(split.parts.len()))
+                }
+                Shape::Later(Later::News(news)) => {
+                    self.commands.push(Command::Publish(news.clone()));
+                    *shape = Shape::One;
+                }
+                Shape::Ready(_) | Shape::Later(_) => {}
+            }
+        }
+    }
+
     fn weigh(&mut self, bytes: usize) -> Result<(), ReplyError> {
         self.bytes += bytes + 64;
         if self.bytes > limits::ENTRY_BYTES_MAX / 2 {
@@ -298,6 +331,13 @@ impl Queue {
 }
 
 impl Exec {
+    /// Whether its client's next command has to wait for it. Messages must keep their order, also those of two groups.
+    pub(super) fn goes_alone(&self) -> bool {
+        let publishes = |command| matches!(command, &Command::Publish(_));
+        self.form.later().next().is_some()
+            || matches!(&self.command, Command::Together { commands, .. } if commands.iter().any(publishes))
+    }
+
     /// Whether a group has anything to do with it: PUBLISH alone works at any node.
     pub(super) fn needs_group(&self) -> bool {
         !matches!(&self.command, Command::Together { watched, commands }
@@ -308,10 +348,7 @@ impl Exec {
 impl Form {
     /// What follows when it is done.
     pub(super) fn later(&self) -> impl Iterator<Item = &Later> {
-        self.0.iter().flatten().filter_map(|shape| match shape {
-            Shape::Later(later) => Some(later),
-            _ => None,
-        })
+        self.0.iter().flatten().filter_map(Shape::later)
     }
 
     /// The client's reply, with the replies to what followed.
@@ -346,7 +383,7 @@ mod tests {
         let (mut transaction, keys) = (Transaction::default(), || vec![Bytes::from("k")]);
         let is_refused = |transaction: &mut Transaction| {
             transaction.begin(0);
-            matches!(transaction.exec(), Err(Reply::Error(_)))
+            matches!(transaction.exec(SAID_LEVEL), Err(Reply::Error(_)))
         };
         transaction.miss_watch(keys());
         assert!(is_refused(&mut transaction) && !is_refused(&mut transaction));

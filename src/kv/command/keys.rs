@@ -62,7 +62,8 @@ macro_rules! any_key {
             | Self::CountKeys { .. }
             | Self::KeysInBucket { .. }
             | Self::Compare { .. }
-            | Self::Save { .. } => false,
+            | Self::Save { .. }
+            | Self::Publish(_) => false,
         }
     };
 }

@@ -3,6 +3,7 @@
 use super::{Command, Describe};
 use crate::kv::eval::ScriptCommand;
 use crate::kv::flow::{ALL_READS_LEVEL, BRIEF_BYTES_MAX, LISTS_LEVEL};
+use crate::kv::pubsub::SAID_LEVEL;
 use crate::kv::whole::ClusterWide;
 use crate::kv::words::Words;
 
@@ -68,6 +69,7 @@ impl Command {
             Self::Watch { .. } => level >= TYPES_LEVEL,
             Self::Compare { .. } => level >= COMPARE_LEVEL,
             Self::ServedSizes => level >= SERVED_LEVEL,
+            Self::Publish(_) => level >= SAID_LEVEL,
             Self::Save { .. } => level >= DUMPS_LEVEL,
             Self::Describe { what: Describe::Encoding | Describe::Memory, .. } => true,
             Self::Describe { .. } => level >= FUNCTIONS_LEVEL,

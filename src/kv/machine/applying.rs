@@ -12,6 +12,7 @@ use crate::controls::{Control, active};
 use crate::ids::Index;
 use crate::kv::command::Command;
 use crate::kv::entry::{EntryReader, Record};
+use crate::kv::pubsub::{SAID_LEVEL, Said};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::session::{SessionRef, Verdict};
 use crate::rows::Rows;
@@ -41,6 +42,7 @@ impl Machine {
             return Err(ApplyError::OutOfOrder { index, applied });
         }
         let mut replies = Vec::new();
+        self.said.clear();
         if !payload.is_empty() {
             let mut reader = EntryReader::new(payload)?;
             self.meta.time = self.meta.time.max(reader.time());
@@ -59,7 +61,7 @@ impl Machine {
                 }
                 self.foresee(rows, records.iter().flatten().filter_map(Record::command));
                 for record in records.drain(..) {
-                    replies.extend(self.apply_record(rows, record?)?);
+                    replies.extend(self.apply_record(rows, record?, replies.len())?);
                 }
             }
             self.clear_desk(rows);
@@ -71,14 +73,16 @@ impl Machine {
         Ok(replies)
     }
 
+    /// Its reply, if it has one, is the entry's `number`th.
     fn apply_record(
         &mut self,
         rows: &mut impl Rows,
         record: Record,
+        number: usize,
     ) -> Result<Option<Reply>, ApplyError> {
         Ok(match record {
             Record::Command(command, session) => {
-                let reply = self.apply_once(rows, &command, session)?;
+                let reply = self.apply_once(rows, &command, session, number)?;
                 if let Reply::Redirect(why) = reply {
                     self.queue.note(&command, why, self.budget.level());
                 }
@@ -109,6 +113,7 @@ impl Machine {
         rows: &mut impl Rows,
         command: &Command,
         session: Option<SessionRef>,
+        number: usize,
     ) -> Result<Reply, ApplyError> {
         // Not recorded: the whole unit comes again, under the same numbers.
         if self.budget.is_crowded {
@@ -156,6 +161,7 @@ impl Machine {
         if command.is_write() && !is_counted {
             self.budget.replied(&reply);
         }
+        let reply = self.note_said(command, reply, number);
         // Errors are recorded too: a client that was told "not done" must not be proved wrong by a
         // second copy of its request that is still on its way.
         if let Some(mut request) = request {
@@ -174,5 +180,27 @@ impl Machine {
         }
         // Behind the record, which has to be the same in every build.
         Ok(if was_begun { reply.into_no_verdict() } else { reply })
+    }
+
+    /// Takes out of a reply what was published, so that a retry gets none of it.
+    fn note_said(&mut self, command: &Command, reply: Reply, number: usize) -> Reply {
+        if self.budget.level() < SAID_LEVEL {
+            return reply;
+        }
+        let mut take = |reply: Reply, place| {
+            let mut news = Vec::new();
+            let reply = reply.without_news(&mut news);
+            self.said.extend(news.into_iter().map(|news| Said { news, reply: number, place }));
+            reply
+        };
+        match (command, reply) {
+            (Command::Together { commands, .. }, Reply::Array(replies)) => {
+                let place = |at| matches!(commands[at], Command::Publish(_)).then_some(at);
+                let replies = replies.into_iter().enumerate();
+                Reply::Array(replies.map(|(at, reply)| take(reply, place(at))).collect())
+            }
+            (_, reply @ (Reply::Published(..) | Reply::Array(_))) => take(reply, None),
+            (_, reply) => reply,
+        }
     }
 }

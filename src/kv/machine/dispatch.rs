@@ -8,7 +8,7 @@ use crate::database::DATABASES;
 use crate::kv::command::{Command, GetExpiry};
 use crate::kv::parse::chosen;
 use crate::kv::reply::{Reply, ReplyError};
-use crate::kv::{ClusterWide, ScriptCommand, Words, decimal, number};
+use crate::kv::{ClusterWide, ScriptCommand, Words, decimal, exceeded, number};
 use crate::rows::Rows;
 use crate::time::UnixMillis;
 use bytes::Bytes;
@@ -49,6 +49,9 @@ impl Machine {
                 self.run_together(rows, watched, commands)
             }
             Command::Watch { keys } => self.watch(keys),
+            Command::Publish(news) => {
+                Ok(Reply::Published(vec![news.clone()], Box::new(Reply::Integer(0))))
+            }
             Command::Eval(_) | Command::Call { .. } if command.is_write() => {
                 self.eval(rows, command, None)
             }
@@ -76,8 +79,9 @@ impl Machine {
                 let here = sizes[usize::from(chosen(i32::from(*database))?)];
                 if here < sizes.iter().sum() && here > FLUSHED_MAX {
                     let text = format!(
-                        "the database has more than {FLUSHED_MAX} keys: send FLUSHDB by itself, outside \
-                         of transactions and scripts"
+                        "{}{FLUSHED_MAX} keys: send FLUSHDB by itself, outside of transactions and \
+                         scripts",
+                        exceeded::FLUSH
                     );
                     return Err(ReplyError::err(text).into());
                 }
@@ -194,7 +198,8 @@ impl Machine {
                 Err(Fault::Refused(error)) => error.into(),
                 answer => answer?,
             };
-            is_stopped |= reply.is_of_limit() && self.budget.level() >= STOPPING_LEVEL;
+            let level = self.budget.level();
+            is_stopped |= level >= STOPPING_LEVEL && reply.is_of_limit(level);
             if command.is_write() {
                 self.budget.replied(&reply);
             }
@@ -309,6 +314,7 @@ impl Machine {
             | Command::Watch { .. }
             | Command::Compare { .. }
             | Command::Save { .. }
+            | Command::Publish(_)
             | Command::Together { .. } => {
                 Err(Fault::Refused(ReplyError::not_done("a write was sent as a read")))
             }

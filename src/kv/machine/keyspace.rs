@@ -15,8 +15,10 @@ use crate::rows::Rows;
 use crate::time::UnixMillis;
 use bytes::Bytes;
 
-/// Bytes of nodes that RENAME to another bucket and COPY copy at most.
-const COPY_BYTES_MAX: u64 = 32 * 1024 * 1024;
+/// Bytes of nodes that RENAME to another bucket and COPY copy at most: about what ZUNIONSTORE and its kin make, whose
+/// results are often renamed. Below this feature level half of that.
+const COPY_BYTES_MAX: u64 = 64 * 1024 * 1024;
+const LARGE_COPY_LEVEL: u32 = 24;
 /// From this feature level on a larger one is refused with what to do instead.
 const WAY_OUT_LEVEL: u32 = 11;
 /// The longest value that OBJECT ENCODING calls `embstr`, bytes; as in Redis.
@@ -127,8 +129,12 @@ impl Machine {
         let Some(mut copy) = held.collection()?.filter(|copy| copy.trunk().id > 0) else {
             return Ok(held);
         };
-        if copy.trunk().bytes > COPY_BYTES_MAX {
-            let mut text = format!("{}{COPY_BYTES_MAX} bytes are not copied", exceeded::COPY);
+        let most = match self.budget.level() {
+            LARGE_COPY_LEVEL.. => COPY_BYTES_MAX,
+            _ => COPY_BYTES_MAX / 2,
+        };
+        if copy.trunk().bytes > most {
+            let mut text = format!("{}{most} bytes are not copied", exceeded::COPY);
             if self.budget.level() >= WAY_OUT_LEVEL {
                 text += "; RENAME takes any size if both names have the same {tag}";
             }

@@ -11,6 +11,7 @@ use super::watches::PASSING_LEVEL;
 use crate::effort::Cost;
 use crate::ids::{Bucket, Epoch};
 use crate::kv::command::Deadline;
+use crate::kv::exceeded;
 use crate::kv::hash::key_hash;
 use crate::kv::keys::{Head, WHOLE_BYTES_MAX};
 use crate::kv::reply::ReplyError;
@@ -170,7 +171,7 @@ impl Machine {
         let bucket = bucket_of(key);
         let state = self.buckets.served(bucket)?;
         if key.len() > KEY_BYTES_MAX {
-            let why = format!("key is larger than {KEY_BYTES_MAX} bytes");
+            let why = format!("{}{KEY_BYTES_MAX} bytes", exceeded::KEY);
             return Err(ReplyError::err(why).into());
         }
         Ok((bucket, state.epoch))

@@ -25,6 +25,7 @@ use crate::effort::Effort;
 use crate::ids::{Bucket, Epoch, GroupId, Index, NodeId};
 use crate::kv::events::{Interest, Notices};
 use crate::kv::migration::{LiveMarks, Moves};
+use crate::kv::pubsub::Said;
 use crate::kv::session::{Session, SessionLimits, Sessions};
 use crate::kv::trace::Trace;
 use crate::rows::{RowGeneration, Rows};
@@ -133,6 +134,8 @@ pub struct Machine {
     pub(super) ahead: i64,
     /// What the state is wanted for as the present entry leaves it.
     pub(super) moment: Option<Moment>,
+    /// What the present entry has published.
+    pub(super) said: Vec<Said>,
     /// Steps that the present command has cost besides its words and its reply.
     pub(super) work: Cell<u64>,
     /// What they have taken in time.
@@ -229,6 +232,7 @@ impl Machine {
             written: Written::default(),
             ahead: 0,
             moment: None,
+            said: Vec::new(),
             work: Cell::new(0),
             effort: Effort::default(),
             runaways: Runaways::default(),
@@ -302,6 +306,11 @@ impl Machine {
     /// What the state is wanted for as the entry that was applied last leaves it.
     pub fn take_moment(&mut self) -> Option<Moment> {
         self.moment.take()
+    }
+
+    /// What the entry that was applied last has published, in order.
+    pub fn take_said(&mut self) -> Vec<Said> {
+        std::mem::take(&mut self.said)
     }
 
     /// The epoch of each bucket, by bucket: data rows of earlier ones are forgotten.

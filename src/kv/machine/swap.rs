@@ -7,6 +7,7 @@ use super::slot::{Life, Slot};
 use super::state::Machine;
 use crate::database::{split, stored};
 use crate::ids::Bucket;
+use crate::kv::exceeded;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::limits::BUCKETS;
 use crate::rows::Rows;
@@ -30,14 +31,17 @@ impl Machine {
         let names = self.names_in(rows, databases)?;
         let pairs: Vec<_> = names.iter().map(|name| databases.map(|it| stored(it, name))).collect();
         self.check_keys(pairs.iter().flatten())?;
-        for [one, other] in &pairs {
+        // As in Redis, no key is new by it.
+        let events = std::mem::take(&mut self.notes.interest.events);
+        let swapped = pairs.iter().try_for_each(|[one, other]| {
             let (one, other) = (self.find(rows, one)?, self.find(rows, other)?);
             let (of_one, of_other) = (one.live.clone(), other.live.clone());
             self.exchange(rows, one, of_other)?;
-            self.exchange(rows, other, of_one)?;
-        }
+            self.exchange(rows, other, of_one)
+        });
+        self.notes.interest.events = events;
         self.notes.all_changed();
-        Ok(Reply::Ok)
+        swapped.map(|()| Reply::Ok)
     }
 
     /// The keys of both, as clients know them.
@@ -66,8 +70,9 @@ impl Machine {
             })?;
             if is_too_much(keys, bytes) {
                 let text = format!(
-                    "SWAPDB goes through {KEYS_MAX} keys and {BYTES_MAX} bytes at most: let clients \
-                     SELECT the other database"
+                    "{}{KEYS_MAX} keys and {BYTES_MAX} bytes at most: let clients SELECT the other \
+                     database",
+                    exceeded::SWAP
                 );
                 return Err(ReplyError::err(text).into());
             }

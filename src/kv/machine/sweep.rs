@@ -26,6 +26,9 @@ const FIELD_BYTES: u64 = 8 * 1024;
 
 /// How long a collection that is still being copied outlives its deadline at least, milliseconds.
 const POSTPONED_MILLIS: u64 = 1_000;
+/// From this feature level on it is twice as long each time, up to so long: a long move may have millions of them.
+const DOUBLING_LEVEL: u32 = 24;
+const POSTPONED_MILLIS_MAX: u64 = 60_000;
 
 impl Machine {
     /// An entry begins.
@@ -122,10 +125,12 @@ impl Machine {
     ) -> Result<bool, DamagedRow> {
         let held = rows.look(data_row, Held::read).transpose()?;
         let due = held.filter(|held| held.is_collection).and_then(|held| held.due());
-        let is_due = due.is_some_and(|due| due <= time);
-        if is_due {
-            self.put_due(rows, UnixMillis(time.0 + POSTPONED_MILLIS), data_row);
-        }
-        Ok(is_due)
+        let Some(due) = due.filter(|due| *due <= time) else { return Ok(false) };
+        let wait = match self.budget.level() {
+            DOUBLING_LEVEL.. => (time.0 - due.0).clamp(POSTPONED_MILLIS, POSTPONED_MILLIS_MAX),
+            _ => POSTPONED_MILLIS,
+        };
+        self.put_due(rows, UnixMillis(time.0 + wait), data_row);
+        Ok(true)
     }
 }

@@ -19,6 +19,7 @@ mod move_drive;
 mod moves;
 mod notices;
 mod order;
+mod publishing;
 mod quirks;
 mod replay;
 mod runaways;

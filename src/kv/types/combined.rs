@@ -20,6 +20,10 @@ use std::collections::BTreeMap;
 
 /// From this feature level on scores are added from the smallest set on, as by Redis' `zunionInterDiffGenericCommand`.
 const SUMS_LEVEL: u32 = 17;
+/// From this one on the sets of ZUNIONSTORE and ZINTERSTORE may have so many bytes, which take seconds. Reads of more
+/// than fits a reply go on beside the group.
+const RESULT_LEVEL: u32 = 24;
+const MERGED_BYTES_MAX: u64 = 512 * 1024 * 1024;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Combine {
@@ -53,6 +57,8 @@ struct Wanted<'a> {
     aggregate: Aggregate,
     with_scores: bool,
     limit: u64,
+    /// The result has to fit into memory, and not the sets.
+    is_result_bounded: bool,
 }
 
 impl<'a> Wanted<'a> {
@@ -80,6 +86,7 @@ impl<'a> Wanted<'a> {
             aggregate: Aggregate::Sum,
             with_scores: false,
             limit: 0,
+            is_result_bounded: false,
         };
         let (mut options, is_card) = (options.iter(), command.eq_ignore_ascii_case(b"zintercard"));
         while let Some(option) = options.next() {
@@ -227,12 +234,21 @@ fn combine(keys: &mut dyn Keys, wanted: &Wanted<'_>, how: Combine) -> Result<Vec
         Combine::Union | Combine::Inter
             if keys.open(&wanted.names[0])?.1.level() >= MERGING_LEVEL =>
         {
-            // They are no more than the sets hold, of which too much is refused.
-            let mut found = Vec::new();
-            each_combined(keys, wanted, how, |one| {
-                found.push(one);
-                true
+            let most = match wanted.is_result_bounded {
+                true => kept_max(keys.open(&wanted.names[0])?.1),
+                // They are no more than the sets hold, of which too much is refused.
+                false => usize::MAX,
+            };
+            let (mut found, mut bytes) = (Vec::new(), 0);
+            each_combined(keys, wanted, how, |(member, score)| {
+                bytes += SCORE_BYTES + member.len();
+                // It would keep its whole node in memory.
+                found.push((Bytes::copy_from_slice(&member), score));
+                bytes <= most
             })?;
+            if bytes > most {
+                return Err(ReplyError::reply_too_large().into());
+            }
             found
         }
         Combine::Union => united(keys, wanted)?,
@@ -281,7 +297,9 @@ fn each_combined(
         Combine::Inter => sizes.iter().copied().min().unwrap_or(0),
         Combine::Diff => sizes[0],
     };
-    check_walk(keys.open(&wanted.names[0])?.1, bytes)?;
+    if !wanted.is_result_bounded || bytes > MERGED_BYTES_MAX {
+        check_walk(keys.open(&wanted.names[0])?.1, bytes)?;
+    }
     let mut left = if how == Combine::Inter { WALKED_MAX } else { usize::MAX };
     let (walked, asked): (Vec<_>, Vec<_>) = wanted.names.iter().enumerate().partition(|(at, _)| {
         let is_walked = left > 0 && sizes[*at] <= bytes.saturating_mul(WALKED_TIMES);
@@ -372,10 +390,11 @@ fn show(keys: &mut dyn Keys, words: &[Bytes], how: Combine) -> Answer {
 }
 
 fn keep(keys: &mut dyn Keys, words: &[Bytes], how: Combine, event: &'static str) -> Answer {
-    let wanted = Wanted::parse(keys, &words[2..], &words[0], how)?;
+    let mut wanted = Wanted::parse(keys, &words[2..], &words[0], how)?;
     if wanted.with_scores {
         return syntax();
     }
+    wanted.is_result_bounded = keys.level() >= RESULT_LEVEL;
     let found = combine(keys, &wanted, how)?;
     store(keys, &words[1], found, event)
 }

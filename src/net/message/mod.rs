@@ -17,7 +17,7 @@ pub use peer::{
     AGES_PROTOCOL, Claim, DETOURS_PROTOCOL, GroupMessages, Identity, LEADS_PROTOCOL, PeerMessage,
     Pulse, RaftFrame, SnapshotFrame,
 };
-pub use ports::PortMessage;
+pub use ports::{Bulletin, Date, Dated, PortMessage};
 pub use pubsub::{PUBSUB_PROTOCOL, Tally};
 pub use unit::{Answer, Ask, Await, Hold, Outcome, Piece, Refusal, Unit, UnitId, Wanted, Work};
 pub use vitals::{Activity, Latencies, Sample, VITALS_LEVEL, Vitals};

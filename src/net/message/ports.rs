@@ -2,6 +2,7 @@
 
 use crate::ids::{GroupId, Index};
 use crate::kv::News;
+use crate::time::UnixMillis;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -10,7 +11,7 @@ use serde::{Deserialize, Serialize};
 pub enum PortMessage {
     /// An encoded table whose settings have just changed; answered when they are in force.
     Settings(Bytes),
-    /// Key events, and messages of scripts, for those who listen; not answered.
+    /// Key events, and below feature level 24 messages of scripts, for those who listen; not answered.
     Events(Vec<News>),
     /// For some seconds the sender wants `Changed` for these groups. Answered with a number that stays the same for as
     /// long as it has missed nothing, and with the groups that it is told of.
@@ -26,4 +27,39 @@ pub enum PortMessage {
     },
     /// Answered with the seconds since the receiver's clients used this key, and how often they did.
     Use(Bytes),
+    /// From feature level 24 on. Answered with how many have heard each message.
+    Bulletin(Bulletin),
+}
+
+/// Messages of a group's scripts and transactions, as its leader tells them.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Bulletin {
+    /// The group.
+    pub group: GroupId,
+    /// Its time.
+    pub now: UnixMillis,
+    /// In the order of its log.
+    pub messages: Vec<Dated>,
+}
+
+/// A message with its place in the log.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+pub struct Dated {
+    /// The same at every replica.
+    pub date: Date,
+    /// Its entry is an earlier leader's, who may have told it.
+    pub is_inherited: bool,
+    /// The message.
+    pub news: News,
+}
+
+/// Later messages of a group have later ones. Time comes first: a recovery uses the indexes of lost entries again.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Date {
+    /// The group's time at the entry.
+    pub time: UnixMillis,
+    /// The entry.
+    pub index: Index,
+    /// How many the entry has published before.
+    pub number: usize,
 }

@@ -14,3 +14,14 @@ pub enum Tally {
     /// Names, in no order that means anything.
     Names(Vec<Bytes>),
 }
+
+impl Tally {
+    /// Of its numbers.
+    #[must_use]
+    pub fn sum(&self) -> u64 {
+        match self {
+            Self::Numbers(numbers) => numbers.iter().sum(),
+            Self::Names(_) => 0,
+        }
+    }
+}

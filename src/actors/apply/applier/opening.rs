@@ -50,6 +50,7 @@ impl<S: ApplySink> Applier<S> {
                 served: Vec::new(),
                 waiting: Waiting::default(),
                 led: None,
+                leads: false,
             };
             self.groups.insert(group, hosted);
             self.touch(group);
@@ -57,7 +58,7 @@ impl<S: ApplySink> Applier<S> {
         let used = self.groups[&group].rows.max(self.live.last_abandoned(group));
         let newest_rows = self.trusted(|overlay| Ok(newest_rows(group, used, overlay)))?;
         let hosted = self.groups.get_mut(&group).expect("just inserted");
-        hosted.generation = generation;
+        (hosted.generation, hosted.leads) = (generation, false);
         let machine = hosted.machine.as_ref().expect("just opened");
         Ok(Opened {
             applied: machine.applied(generation),

@@ -5,7 +5,7 @@ use crate::actors::cycles;
 use crate::actors::redis::output::Output;
 use crate::actors::redis::turn::Few;
 use crate::actors::redis::{keyspace, sentinel, server};
-use crate::actors::rounds::Round;
+use crate::actors::rounds::{self, Round};
 use crate::database::stored;
 use crate::kv::parse::{
     ConnectionCommand, Parsed, Resolved, ServerCommand, parse_at_port, resolve,
@@ -147,6 +147,7 @@ impl Connection {
             Ok(Parsed::Publish(news)) => Box::pin(self.publish(news, &mut batch.rounds)).await,
             Ok(Parsed::Connection(ConnectionCommand::Listen(topic, names))) => {
                 self.flush(batch, output).await?;
+                Box::pin(rounds::await_peers(&self.shared)).await;
                 let confirmations = self.listen(topic, names);
                 self.confirm(confirmations, output).await?;
                 return Ok(unanswered(batch));

@@ -42,7 +42,7 @@ impl Connection {
         }
         queued.iter().for_each(|(found, _)| self.audit(*found));
         let database = self.database();
-        match self.transaction.exec() {
+        match self.transaction.exec(self.caller.router.level()) {
             Err(reply) => {
                 if matches!(reply, Reply::Array(_)) {
                     self.use_database(database);
@@ -50,7 +50,7 @@ impl Connection {
                 batch.turn.ready(reply);
             }
             // Nothing behind it depends on its outcome: it shares a commit with the rest of its pipeline.
-            Ok(exec) if database == self.database() && exec.form.later().next().is_none() => {
+            Ok(exec) if database == self.database() && !exec.goes_alone() => {
                 self.data(batch, exec.command, output).await?;
                 self.transaction.executed.form = exec.form;
             }

@@ -190,3 +190,28 @@ fn a_set_that_is_named_again_and_again_is_not_in_memory_as_often() {
     let count = replica.run_at(11, &words(&format!("SUNIONSTORE to{}", " s".repeat(300))));
     assert!(count == Reply::Integer(2) && replica.rows.gets.get() - gets < 20);
 }
+
+#[test]
+fn what_is_stored_has_to_fit_and_not_what_it_is_made_of() {
+    let mut replica = Replica::new();
+    let member = "m".repeat(900_000);
+    for (key, same) in [("one", "a"), ("same", "a"), ("other", "b")] {
+        for at in 0..20 {
+            replica.run(words(&format!("ZADD {key} 1 {same}{at}{member}")));
+        }
+    }
+    let (union, refusal) =
+        (words("ZUNIONSTORE kept 2 one same"), crate::kv::ReplyError::reply_too_large());
+    assert_eq!(replica.run_at(23, &union), refusal.clone().into());
+    assert_eq!(replica.run_at(24, &union), Reply::Integer(20));
+    // It is larger than what was copied before.
+    let rename = super::parsed(&["RENAME", "kept", "live"]);
+    assert!(matches!(replica.run_at(23, &rename), Reply::Error(_)));
+    assert_eq!(replica.run_at(24, &rename), Reply::Ok);
+    assert_eq!(replica.read(&words(&format!("ZSCORE live a7{member}"))), Reply::Double(2.0));
+    for at in 0..40 {
+        replica.run(words(&format!("SADD plain {at}{member}")));
+    }
+    assert_eq!(replica.run_at(24, &words("ZUNIONSTORE kept 3 one other plain")), refusal.into());
+    replica.check_parts();
+}

@@ -1,4 +1,5 @@
-use super::{Replica, b, bulk, error, get, parsed, set, set_for, words};
+use super::runaways::together;
+use super::{GENERATION, Replica, b, bulk, error, get, parsed, set, set_for, words};
 use crate::kv::scan::pattern_in;
 use crate::kv::{ClusterWide, Command, Reply, ScanPage, Words};
 use crate::limits::BUCKETS;
@@ -155,5 +156,22 @@ fn draws_of_one_unit_are_those_that_each_would_be_alone() {
         let together = replica.machine.read_all(&replica.rows, &draws, UnixMillis(replica.time));
         assert_eq!(together, Vec::from_iter(draws.iter().map(|draw| replica.read(draw))));
         assert!(together[..150].iter().all(|key| *key != Reply::Nil));
+    }
+}
+
+#[test]
+fn a_transaction_removes_nothing_behind_a_swap_or_a_flush_that_is_too_large() {
+    let mut replica = Replica::new();
+    let pairs = (0..=crate::kv::FLUSHED_MAX).map(|at| (b(&format!("{{t}}{at}")), b("v"))).collect();
+    replica.run(placed(Command::MSet { pairs }, 1));
+    replica.run(set("k", "v"));
+    let whole = |what| Command::Whole { what, database: 1, random: 0 };
+    let long = placed(set(&"k".repeat(crate::limits::KEY_BYTES_MAX), "v"), 1);
+    for refused in [whole(ClusterWide::Swap(0, 1)), whole(ClusterWide::FlushDatabase), long] {
+        for (level, left) in [(23, 0), (24, 1)] {
+            let mut replica = replica.copied(GENERATION);
+            replica.run_at(level, &together(vec![refused.clone(), super::del("k")]));
+            assert_eq!(size(&replica, 0), Reply::Integer(left), "{level}");
+        }
     }
 }

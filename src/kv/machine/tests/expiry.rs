@@ -150,3 +150,23 @@ fn a_point_in_time_is_told_as_the_clocks_show_it() {
         assert_eq!(replica.read(&pttl("k")), Reply::Integer(5_000), "a span is a span");
     }
 }
+
+#[test]
+fn a_collection_that_expires_while_it_comes_is_looked_at_ever_more_seldom() {
+    use super::moves::{begin, bucket_ranges, copy_all};
+    let looks = |level| {
+        let (mut from, mut to) = (Replica::new(), Replica::of_group(crate::ids::GroupId(9), []));
+        from.run(super::words("RPUSH k a"));
+        from.run(super::parsed(&["PEXPIRE", "k", "100"]));
+        let id = begin(&mut from, &mut to, &bucket_ranges("k"));
+        copy_all(&from, &mut to, id);
+        let (end, mut looks) = (to.time + 200_000, 0);
+        while to.time < end {
+            to.time = to.machine.next_due().expect("it stays").0;
+            to.run_at(level, &Command::DbSize);
+            looks += 1;
+        }
+        looks
+    };
+    assert_eq!([23, 24].map(looks), [201, 11]);
+}

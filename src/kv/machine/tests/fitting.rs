@@ -184,3 +184,17 @@ fn every_single_element_that_is_taken_is_told() {
         assert_eq!(replica.read(&words(count)), Reply::Integer((ELEMENTS - told) as i64));
     }
 }
+
+#[test]
+fn a_transaction_removes_nothing_behind_a_script_that_needs_another_group() {
+    let home = crate::shard::bucket_of(b"q").0;
+    for (level, left) in [(23, 0), (24, 1)] {
+        let mut replica = Replica::of_group(super::GROUP, [home]);
+        replica.run(words("RPUSH q job"));
+        let copy = "redis.call('set', 'far', redis.call('lindex', KEYS[1], 0))";
+        let batch = together([parsed(&["EVAL", copy, "1", "q"]), words("LPOP q"), words("LLEN q")]);
+        let reply = replica.run_at(level, &batch);
+        assert!(error(&items(&reply)[0]).starts_with("CROSSSLOT"), "{reply:?}");
+        assert_eq!(items(&reply)[2], Reply::Integer(left));
+    }
+}

@@ -89,3 +89,13 @@ fn a_flush_rings_all_bells_and_invalidates_where_keys_can_be() {
         assert_eq!(replica.machine.take_notices().all_changed, buckets > 0);
     }
 }
+
+#[test]
+fn a_swap_makes_no_key_new() {
+    let mut replica = listening();
+    replica.run(set("k", "v"));
+    replica.machine.take_notices();
+    replica.run_at(8, &parsed(&["SWAPDB", "0", "1"]));
+    let notices = replica.machine.take_notices();
+    assert!(notices.events.is_empty() && notices.all_changed, "{notices:?}");
+}
