@@ -106,6 +106,8 @@ pub struct Driver {
     given: Option<(Term, NodeId)>,
     /// Ticks that it has led while it was behind with the entries of the leaders before.
     burdened_ticks: u32,
+    /// The leader that said last that it is so, and when.
+    burdened_peer: Option<(NodeId, MonoMillis)>,
     neighbours: Neighbours,
     /// Up to when the core has counted time.
     ticked_at: Option<MonoMillis>,
@@ -181,6 +183,7 @@ impl Driver {
             passing: Passing::No,
             given: None,
             burdened_ticks: 0,
+            burdened_peer: None,
             neighbours: Neighbours::new(group, node),
             ticked_at: None,
             log: LogSpan::of(sizes),
@@ -247,7 +250,7 @@ impl Driver {
         self.lead
     }
 
-    /// The leader before, if this replica leads because that one wanted it.
+    /// The leader before, if this replica leads because that one wanted it, and was not behind with applying.
     #[must_use]
     pub fn lead_given_by(&self) -> Option<NodeId> {
         let leads = self.lead.role == Role::Leader;
@@ -341,6 +344,7 @@ impl Driver {
             Event::Unreachable(_) if self.raft.is_quiet() => {}
             Event::Unreachable(peer) => self.raft.report_unreachable(peer),
             Event::Transfer(to) => self.transfer(to, now.mono),
+            Event::Burdened(leader) => self.burdened_peer = Some((leader, now.mono)),
             Event::Change { token, change } => {
                 out.changes.push((token, self.raft.propose_change(&change)));
             }
@@ -466,7 +470,7 @@ impl Driver {
             self.neighbours.ticked(&mut self.raft);
             self.ticked_at = Some(now.mono);
         }
-        self.look_at_backlog(now.mono);
+        self.look_at_backlog(now.mono, out);
         if self.raft.is_observer() && self.reads.have_waited(self.handed_over, now.mono) {
             self.reads.abandon(Refusal::NotLeader(self.lead.leader), &mut out.answers);
         }

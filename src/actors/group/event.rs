@@ -97,6 +97,8 @@ pub enum Event {
     Unreachable(NodeId),
     /// Give the lead to this node.
     Transfer(NodeId),
+    /// This leader is about to offer its lead because its state is far behind its log.
+    Burdened(NodeId),
     /// How full the disk is.
     Disk(Fullness),
     /// The cluster's feature level.
@@ -308,6 +310,8 @@ pub struct Effects {
     pub changes: Vec<Proposed>,
     /// These replicas do not belong to the group any more: a majority has confirmed it.
     pub farewells: Vec<Leaver>,
+    /// This voter is offered the lead because the state here is far behind the log.
+    pub relief: Option<NodeId>,
     /// Snapshots that were offered, and whether they are of use.
     pub offers: Vec<(Offer, bool)>,
     /// Units of reads that were handed over on the strength of a lease.

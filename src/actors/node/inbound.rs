@@ -132,6 +132,7 @@ impl NodeInbound {
             | PeerMessage::Ask(..)
             | PeerMessage::Tell(..)
             | PeerMessage::Ports(..)
+            | PeerMessage::Burdened(_)
                 if !counts => {}
             PeerMessage::Enlist(info) => {
                 if self.shared.peers.links.disk(from) == Some(info.incarnation) {
@@ -194,6 +195,10 @@ impl NodeInbound {
             }
             PeerMessage::Ports(number, message) => {
                 notices::hear(&self.shared, from, number, message)
+            }
+            PeerMessage::Burdened(group) => {
+                // Full: a lead that it gives stays here.
+                let _ = self.shared.try_send(group, Event::Burdened(from));
             }
             PeerMessage::Leads(claims) => self.shared.finding.guesses.hear(from, &claims),
             PeerMessage::Tell(number, tally) => {

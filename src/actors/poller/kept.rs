@@ -3,8 +3,7 @@
 //! That is so if the leader before gave the lead away without a need of its own (it is well, does not
 //! stop, and still belongs to the group), although the preferred node could have had it. Such a lead
 //! goes back once the preferred node has been away. Tables that can say so are told to prefer this
-//! node; then it is here that the lead comes back to. A leader that was behind with its entries looks
-//! the same from here.
+//! node; then it is here that the lead comes back to.
 
 use crate::ids::{GroupId, NodeId, Term};
 use crate::shard::{GroupInfo, Table, TableStamp};

@@ -14,8 +14,8 @@ pub use admin::{
     RecoveryReport, ReplicaProgress, SavedPiece, SavedPlan, SecretaryState, TableAnswer,
 };
 pub use peer::{
-    AGES_PROTOCOL, Claim, DETOURS_PROTOCOL, GroupMessages, Identity, LEADS_PROTOCOL, PeerMessage,
-    Pulse, RaftFrame, SnapshotFrame,
+    AGES_PROTOCOL, BURDEN_PROTOCOL, Claim, DETOURS_PROTOCOL, GroupMessages, Identity,
+    LEADS_PROTOCOL, PeerMessage, Pulse, RaftFrame, SnapshotFrame,
 };
 pub use ports::{Bulletin, Date, Dated, PortMessage};
 pub use pubsub::{PUBSUB_PROTOCOL, Tally};

@@ -60,6 +60,8 @@ pub const DETOURS_PROTOCOL: u16 = 5;
 pub const AGES_PROTOCOL: u16 = 5;
 /// The protocol that brought [`PeerMessage::Leads`].
 pub const LEADS_PROTOCOL: u16 = 20;
+/// The first protocol with [`PeerMessage::Burdened`].
+pub const BURDEN_PROTOCOL: u16 = 27;
 
 /// Control lane: requests and their answers. Nothing here is needed for safety.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -141,6 +143,9 @@ pub enum PeerMessage {
     Ports(u64, PortMessage),
     /// All groups that the sender leads now. Only to those who speak [`LEADS_PROTOCOL`].
     Leads(Vec<Claim>),
+    /// The sender is about to offer the lead of this group because it is far behind with applying: nobody wants it
+    /// to stay with the receiver. Only to those who speak [`BURDEN_PROTOCOL`].
+    Burdened(GroupId),
 }
 
 /// A node says that it leads a group.

@@ -10,7 +10,7 @@ use crate::actors::old_disk;
 use crate::actors::outbox::Speaker;
 use crate::age::Reach;
 use crate::ids::NodeId;
-use crate::net::message::PeerMessage;
+use crate::net::message::{BURDEN_PROTOCOL, PeerMessage};
 use crate::raft::{self, Role};
 use crate::store::wal::ReadError;
 use actix::{AsyncContext, Context};
@@ -84,6 +84,14 @@ impl GroupActor {
             let farewell = PeerMessage::Farewell { group, disk, request };
             // Lost: it asks again.
             let _ = self.seed.shared.peers.control(node, &farewell);
+        }
+        if let Some(heir) = effects.relief {
+            tracing::info!(%group, %heir, "offers the lead: its state is far behind its log");
+            let peers = &self.seed.shared.peers;
+            if peers.speaks(heir, BURDEN_PROTOCOL) {
+                // Lost: the lead stays there.
+                let _ = peers.control(heir, &PeerMessage::Burdened(group));
+            }
         }
         for (offer, wanted) in effects.offers {
             self.offered(&offer, wanted, context);

@@ -19,6 +19,8 @@ const LEAVING: u64 = 1 << 63;
 
 /// Between two offers of the lead by a replica that is behind.
 const OFFER_TICKS: u32 = 10;
+/// So long after it has said so, its lead has arrived, milliseconds.
+const RELIEF_MILLIS: u64 = 2_000;
 
 impl Driver {
     /// Begins to hand the lead over, unless the heir is silent or behind: units would wait for nothing. Who
@@ -35,7 +37,7 @@ impl Driver {
 
     /// A tick: a replica whose state is far behind its log stands for election last. If it leads all the same, because
     /// its log was the longest, it offers the lead to one voter after the other; who is behind too declines.
-    pub(super) fn look_at_backlog(&mut self, now: MonoMillis) {
+    pub(super) fn look_at_backlog(&mut self, now: MonoMillis, out: &mut Effects) {
         let (leads, applied) = (self.raft.is_leader(), self.raft.applied_index());
         let due = if leads { self.raft.last_index() } else { self.raft.commit_index() };
         self.backlog.tick(due, applied);
@@ -53,9 +55,16 @@ impl Driver {
             others.retain(|node| self.neighbours.is_fit(*node));
             let turn = (self.burdened_ticks / OFFER_TICKS) as usize;
             if let Some(at) = turn.checked_rem(others.len()) {
+                out.relief = Some(others[at]);
                 self.transfer(others[at], now);
             }
         }
+    }
+
+    /// This replica begins to lead. If it only relieves its leader, the lead is no gift that is to stay here.
+    pub(super) fn look_at_gift(&mut self, now: MonoMillis) {
+        let burdened = self.burdened_peer.take().filter(|(_, at)| now.since(*at) < RELIEF_MILLIS);
+        self.given.take_if(|(_, giver)| burdened.is_some_and(|(peer, _)| peer == *giver));
     }
 
     /// The next step of a lead on its way.

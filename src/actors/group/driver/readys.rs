@@ -108,6 +108,7 @@ impl Driver {
         self.freshness.lost();
         out.lead = Some(lead);
         if lead.role == Role::Leader {
+            self.look_at_gift(now);
             self.inherited = Index(self.raft.last_index().0.saturating_sub(1));
             // The machine may have heard another figure from an earlier driver.
             out.apply.extend([ApplyItem::LeadBegan(lead.term), ApplyItem::Ahead(self.ahead)]);

@@ -97,3 +97,19 @@ fn one_that_is_elected_all_the_same_offers_the_lead() {
     });
     assert!(is_offered, "{:?}", bench.driver.status());
 }
+
+#[test]
+fn a_lead_that_relieves_a_leader_is_no_gift() {
+    let giver = |millis_ago: Option<u64>| {
+        let mut bench = Bench::behind();
+        bench.catch_up();
+        if let Some(millis) = millis_ago {
+            bench.handle(Event::Burdened(FRIEND));
+            bench.now += millis;
+        }
+        bench.hear(MessageBody::TimeoutNow);
+        assert_eq!(bench.driver.status().role, Role::Leader);
+        bench.driver.lead_given_by()
+    };
+    assert_eq!([None, Some(0), Some(3_000)].map(giver), [Some(FRIEND), None, Some(FRIEND)]);
+}
