@@ -4,7 +4,7 @@
 //! name. Within a transaction `-NOSCRIPT` comes too late to send the text again, since the rest is carried out.
 
 use crate::ids::GroupId;
-use crate::kv::{Command, Digest};
+use crate::kv::{Command, Digest, Eval, SCRIPT_BYTES_MAX, ScriptCommand};
 use bytes::Bytes;
 use indexmap::IndexMap;
 use std::collections::BTreeSet;
@@ -20,7 +20,7 @@ pub(super) struct Texts(Mutex<Known>);
 
 #[derive(Debug, Default)]
 struct Known {
-    /// Each with the group to which it was sent first.
+    /// Each with the group that was sent it last, if that has learnt it.
     texts: IndexMap<Digest, (Bytes, Option<GroupId>)>,
     bytes: usize,
 }
@@ -29,12 +29,9 @@ impl Texts {
     /// A command is about to go to this group.
     pub(super) fn see(&self, command: &mut Command, group: impl FnOnce() -> Option<GroupId>) {
         match command {
-            Command::Eval(eval) => {
-                if let Some(text) = &eval.text {
-                    self.known().learn(eval.name, text, group());
-                }
-            }
-            Command::Together { commands, .. } if commands.iter().any(Command::has_script) => {
+            Command::Eval(eval) if eval.text.is_some() => self.known().sent(eval, group()),
+            Command::Traced(script) => self.see(script, group),
+            Command::Together { commands, .. } if commands.iter().any(is_of_scripts) => {
                 self.known().complete(commands, group());
             }
             _ => {}
@@ -51,9 +48,20 @@ impl Texts {
     }
 }
 
+fn is_of_scripts(command: &Command) -> bool {
+    matches!(command, Command::Eval(_) | Command::Script(ScriptCommand::Flush))
+}
+
 impl Known {
+    fn sent(&mut self, eval: &Eval, group: Option<GroupId>) {
+        if let Some(text) = eval.text.as_ref().filter(|text| text.len() <= SCRIPT_BYTES_MAX) {
+            self.learn(eval.name, text, group.filter(|_| !eval.is_read_only));
+        }
+    }
+
     fn learn(&mut self, name: Digest, text: &[u8], group: Option<GroupId>) {
-        if self.texts.contains_key(&name) {
+        if let Some((_, last)) = self.texts.get_mut(&name) {
+            *last = group;
             return;
         }
         // The last ones go: an application's own scripts come first, before those that it makes up as it runs.
@@ -70,16 +78,15 @@ impl Known {
     fn complete(&mut self, commands: &mut [Command], group: Option<GroupId>) {
         let mut seen = BTreeSet::new();
         for command in commands {
-            let Command::Eval(eval) = command else { continue };
-            // A group learns nothing by EVAL_RO.
-            let is_first = !eval.is_read_only && seen.insert(eval.name);
-            match &eval.text {
-                Some(text) => self.learn(eval.name, text, group),
-                None if is_first => {
-                    let known = self.texts.get(&eval.name).filter(|(_, first)| *first != group);
+            match command {
+                Command::Script(ScriptCommand::Flush) => *self = Self::default(),
+                Command::Eval(eval) if eval.text.is_some() => self.sent(eval, group),
+                // A group learns nothing by EVAL_RO: each would need the text.
+                Command::Eval(eval) if !eval.is_read_only && seen.insert(eval.name) => {
+                    let known = self.texts.get(&eval.name).filter(|(_, last)| *last != group);
                     eval.text = known.map(|(text, _)| text.clone());
                 }
-                None => {}
+                _ => {}
             }
         }
     }
