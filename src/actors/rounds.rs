@@ -111,19 +111,16 @@ impl Round {
     /// What they say, as far as they do so in time.
     pub(crate) async fn finish(mut self) -> Vec<Tally> {
         let mut all: Vec<_> = self.own.take().into_iter().collect();
-        if self.patience == PATIENCE {
-            let tardy = self.shared.hub.tardy();
-            self.missing.retain(|peer| !tardy.is_silent(*peer));
-        } else {
-            // A node that was slow once is still waited for.
-            self.missing.retain(|peer| !self.shared.is_mute(*peer));
-        }
-        while !self.missing.is_empty() {
-            match tokio::time::timeout_at(self.began + self.patience, self.answers.recv()).await {
+        let end = self.began + self.patience;
+        while self.is_any_awaited() {
+            // A node may be lost meanwhile.
+            let look = end.min(tokio::time::Instant::now() + PATIENCE);
+            match tokio::time::timeout_at(look, self.answers.recv()).await {
                 Ok(Some((from, tally))) => {
                     self.missing.remove(&from);
                     all.push(tally);
                 }
+                Err(_) if look < end => {}
                 _ => {
                     let mut tardy = self.shared.hub.tardy();
                     self.missing.iter().for_each(|peer| tardy.missed(*peer));
@@ -132,6 +129,17 @@ impl Round {
             }
         }
         all
+    }
+
+    fn is_any_awaited(&mut self) -> bool {
+        if self.patience == PATIENCE {
+            let tardy = self.shared.hub.tardy();
+            self.missing.retain(|peer| !tardy.is_silent(*peer));
+        } else {
+            // A node that was slow once is still waited for.
+            self.missing.retain(|peer| !self.shared.is_mute(*peer));
+        }
+        !self.missing.is_empty()
     }
 
     /// How many have heard it.
