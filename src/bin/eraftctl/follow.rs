@@ -246,11 +246,13 @@ impl Following {
                 say(&self.standing());
             }
             let pause = if count == 0 { PAUSE } else { Duration::ZERO };
+            // Redis may go once all is here.
+            let is_needed = until.is_none_or(|end| self.received.bytes.load(Relaxed) < end);
             tokio::select! {
                 biased;
                 _ = interrupt.recv(), if until.is_none() => {}
                 _ = terminate.recv(), if until.is_none() => {}
-                end = ended(receiving) => return Err(end),
+                end = ended(receiving), if is_needed => return Err(end),
                 () = sleep(pause) => continue,
             }
             // That may take a minute, in which Redis may go for good.

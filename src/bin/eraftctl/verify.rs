@@ -119,7 +119,7 @@ pub(crate) async fn run(reach: &Reach, only: Option<GroupId>) -> Result<Answer, 
 type Found = BTreeMap<NodeId, Result<(Index, StateDigest), String>>;
 
 /// Asks all nodes of a group until each has read its replica; `None` if one is too old for that. One that is
-/// silent to the end loses its address, and is not waited for with each of the other groups.
+/// silent throughout loses its address, and is not waited for with each of the other groups.
 async fn wait(
     reach: &Reach,
     addresses: &mut BTreeMap<NodeId, &str>,
@@ -128,7 +128,7 @@ async fn wait(
 ) -> Option<Found> {
     let (deadline, mut told) = (Instant::now() + reach.timeout, Instant::now());
     let mut left: Vec<NodeId> = info.replicas.iter().chain(&info.observers).copied().collect();
-    let mut found = Found::new();
+    let (mut found, mut heard) = (Found::new(), BTreeSet::new());
     let one = Reach { timeout: ANSWER.min(reach.timeout), ..reach.clone() };
     loop {
         let is_last = Instant::now() + LOOK >= deadline;
@@ -148,12 +148,13 @@ async fn wait(
                 Ok(AdminResponse::Compared(Comparison::Reading)) => (None, "it is still reading"),
                 Ok(_) if group == GroupId::CONFIG => return None,
                 Ok(_) => (None, BEHIND),
-                Err(_) if is_last => {
-                    addresses.remove(&node);
-                    (None, SILENT)
-                }
                 Err(_) => (None, SILENT),
             };
+            if waits_for != SILENT {
+                heard.insert(node);
+            } else if is_last && !heard.contains(&node) {
+                addresses.remove(&node);
+            }
             match done {
                 Some(done) => drop(found.insert(node, done)),
                 None if is_last => drop(found.insert(node, Err(waits_for.into()))),
