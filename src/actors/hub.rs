@@ -3,12 +3,12 @@
 //! A message is brought once at most, in the order in which each publisher sent them. Who does not take them is
 //! let go, so that a slow client costs a bounded amount of memory, and so do all together.
 
-use super::bulletins::Dates;
+use super::dates::Dates;
 use super::ear::{Ear, Heard, Kept};
 use super::tardy::Tardy;
 use crate::ids::NodeId;
 use crate::kv::{Question, Topic, glob};
-use crate::net::message::Tally;
+use crate::net::message::{Bulletin, Tally};
 use crate::time::MonoMillis;
 use bytes::Bytes;
 use std::cmp::Reverse;
@@ -33,7 +33,7 @@ pub(crate) struct Hub {
     /// Questions to other nodes, by number: who waits for the answers.
     asked: Mutex<BTreeMap<u64, Answers>>,
     tardy: Mutex<Tardy>,
-    pub(super) dates: Dates,
+    dates: Dates,
 }
 
 /// Where the answers to a question go.
@@ -139,6 +139,11 @@ impl Hub {
                 Tally::Names(all(Topic::Pattern).map(|((_, name), _)| name.clone()).collect())
             }
         }
+    }
+
+    /// Brings what is new of it to the listeners: to how many, for each message.
+    pub(super) fn give(&self, bulletin: Bulletin, now: MonoMillis) -> Vec<u64> {
+        self.dates.give(bulletin, now.0, |news| self.answer(&Question::Publish(news)).sum())
     }
 
     /// Bytes of messages that are not taken yet.

@@ -14,6 +14,7 @@ mod comparing;
 mod comparisons;
 pub mod config;
 mod cycles;
+mod dates;
 mod detours;
 mod doors;
 mod ear;

@@ -2,7 +2,6 @@
 //! ports of other nodes tell this one.
 
 use crate::actors::board::Board;
-use crate::actors::bulletins;
 use crate::actors::peers::frames_of;
 use crate::actors::shared::Shared;
 use crate::actors::tallies::{self, Counter};
@@ -121,7 +120,7 @@ pub(super) fn hear(shared: &Shared, from: NodeId, number: u64, message: PortMess
             }
             Vec::new()
         }
-        PortMessage::Bulletin(bulletin) => bulletins::hear(shared, bulletin),
+        PortMessage::Bulletin(bulletin) => shared.hub.give(bulletin, shared.mono()),
         PortMessage::Use(key) => shared.uses.of(&key).into(),
         PortMessage::Follow(mut groups) => {
             groups.retain(|group| {

@@ -1,7 +1,7 @@
 //! Questions about listeners that go round all nodes, and messages, which are such.
 
 use crate::actors::shared::Shared;
-use crate::actors::{bulletins, notices, tardy};
+use crate::actors::{notices, tardy};
 use crate::ids::NodeId;
 use crate::kv::{News, Question};
 use crate::net::message::{Bulletin, PUBSUB_PROTOCOL, PeerMessage, PortMessage, Tally};
@@ -63,7 +63,7 @@ impl Round {
     pub(super) fn of_bulletin(shared: &Arc<Shared>, bulletin: Bulletin) -> Self {
         let message = |number| PeerMessage::Ports(number, PortMessage::Bulletin(bulletin.clone()));
         let mut round = Self::of(shared, None, PATIENCE, message);
-        round.own = Some(Tally::Numbers(bulletins::hear(shared, bulletin)));
+        round.own = Some(Tally::Numbers(shared.hub.give(bulletin, shared.mono())));
         round
     }
 

@@ -1,0 +1,87 @@
+//! Which messages of bulletins a node has had: it hears those of a group once, and in the order of its log, also if
+//! two leaders tell them.
+
+use crate::ids::GroupId;
+use crate::kv::News;
+use crate::net::message::{Bulletin, Date, Dated};
+use crate::time::UnixMillis;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// The newest message of each group that this node has had. It is held while messages are given out: at a change of
+/// the lead two threads do that.
+#[derive(Debug, Default)]
+pub(super) struct Dates(Mutex<BTreeMap<GroupId, Arc<Mutex<Option<Date>>>>>);
+
+impl Dates {
+    /// Gives out what is news to a node that has run for so many milliseconds: how many have heard each message.
+    pub(super) fn give(
+        &self,
+        bulletin: Bulletin,
+        uptime: u64,
+        give: impl Fn(News) -> u64,
+    ) -> Vec<u64> {
+        let Bulletin { group, now, messages } = bulletin;
+        let newest = held(&self.0).entry(group).or_default().clone();
+        let mut newest = held(&newest);
+        let give_new = |one: Dated| {
+            // What is older than this process, the one before it may have had.
+            let is_known = Some(one.date) <= *newest || is_older(&one, now, uptime);
+            *newest = newest.max(Some(one.date));
+            if is_known { 0 } else { give(one.news) }
+        };
+        messages.into_iter().map(give_new).collect()
+    }
+}
+
+fn held<T>(lock: &Mutex<T>) -> MutexGuard<'_, T> {
+    lock.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Whether an earlier leader has left it, more than so long ago.
+pub(super) fn is_older(message: &Dated, now: UnixMillis, millis: u64) -> bool {
+    message.is_inherited && now.0.saturating_sub(message.date.time.0) > millis
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::Index;
+
+    /// At the time 100, of messages with these times and indexes.
+    fn bulletin(group: u32, is_inherited: bool, dates: &[(u64, u64)]) -> Bulletin {
+        let dated = |&(time, index): &(u64, u64)| Dated {
+            date: Date { time: UnixMillis(time), index: Index(index), number: 0 },
+            is_inherited,
+            news: News { channel: "c".into(), payload: "x".into(), is_sharded: false },
+        };
+        let messages = dates.iter().map(dated).collect();
+        Bulletin { group: GroupId(group), now: UnixMillis(100), messages }
+    }
+
+    fn passed_over(dates: &Dates, bulletin: Bulletin, uptime: u64) -> usize {
+        let counts = dates.give(bulletin, uptime, |_| 1);
+        assert!(counts.is_sorted(), "{counts:?}");
+        counts.partition_point(|count| *count == 0)
+    }
+
+    #[test]
+    fn what_two_leaders_tell_is_heard_once() {
+        let dates = Dates::default();
+        let known = |bulletin| passed_over(&dates, bulletin, 1_000);
+        assert_eq!(known(bulletin(1, false, &[(50, 1), (50, 2)])), 0);
+        assert_eq!(known(bulletin(1, true, &[(50, 1), (50, 2), (51, 3), (52, 4)])), 2);
+        assert_eq!(known(bulletin(1, false, &[(51, 3)])), 1, "the first leader is late");
+        assert_eq!(known(bulletin(1, false, &[(52, 4), (53, 5)])), 1);
+        assert_eq!(known(bulletin(2, false, &[(50, 1)])), 0, "of another group");
+        assert_eq!(known(bulletin(1, false, &[(90, 2)])), 0, "after a recovery");
+    }
+
+    #[test]
+    fn a_node_hears_nothing_again_that_is_older_than_its_process() {
+        let known = |is_inherited| {
+            passed_over(&Dates::default(), bulletin(1, is_inherited, &[(50, 1), (95, 2)]), 10)
+        };
+        assert_eq!([true, false].map(known), [1, 0]);
+    }
+}
