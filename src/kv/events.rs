@@ -70,6 +70,11 @@ impl EventClasses {
         self.0 != 0 && self.has(class as u8) && (self.has(b'K') || self.has(b'E'))
     }
 
+    /// All of them but one.
+    pub(in crate::kv) fn without(self, class: Class) -> Self {
+        Self(self.0 & !bit_of(class as u8).unwrap_or(0))
+    }
+
     fn has(self, letter: u8) -> bool {
         bit_of(letter).is_some_and(|bit| self.0 & bit != 0)
     }

@@ -7,6 +7,7 @@ use super::slot::{Life, Slot};
 use super::state::Machine;
 use crate::database::{split, stored};
 use crate::ids::Bucket;
+use crate::kv::events::Class;
 use crate::kv::exceeded;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::limits::BUCKETS;
@@ -32,7 +33,8 @@ impl Machine {
         let pairs: Vec<_> = names.iter().map(|name| databases.map(|it| stored(it, name))).collect();
         self.check_keys(pairs.iter().flatten())?;
         // As in Redis, no key is new by it.
-        let events = std::mem::take(&mut self.notes.interest.events);
+        let events = self.notes.interest.events;
+        self.notes.interest.events = events.without(Class::New);
         let swapped = pairs.iter().try_for_each(|[one, other]| {
             let (one, other) = (self.find(rows, one)?, self.find(rows, other)?);
             let (of_one, of_other) = (one.live.clone(), other.live.clone());

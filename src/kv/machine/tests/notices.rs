@@ -99,3 +99,21 @@ fn a_swap_makes_no_key_new() {
     let notices = replica.machine.take_notices();
     assert!(notices.events.is_empty() && notices.all_changed, "{notices:?}");
 }
+
+#[test]
+fn a_swap_tells_of_expired_keys_that_it_replaces() {
+    // More than the sweep of one entry removes.
+    const KEYS: usize = 100;
+    let mut replica = listening();
+    for key in (0..KEYS).map(|number| number.to_string()) {
+        let mut fleeting = set_for(&key, "v", 10);
+        fleeting.place_in(1);
+        replica.run(fleeting);
+        replica.run(set(&key, "v"));
+    }
+    replica.machine.take_notices();
+    replica.time += 20;
+    replica.run_at(8, &parsed(&["SWAPDB", "0", "1"]));
+    let names = Vec::from_iter(replica.machine.take_notices().events.iter().map(|it| it.name));
+    assert_eq!(names, ["expired"; KEYS]);
+}
