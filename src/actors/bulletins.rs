@@ -1,4 +1,7 @@
 //! Messages of scripts and transactions, on their way from a group's leader to the clients of all nodes.
+//!
+//! They come from `apply::applier::publishing`, and go round the nodes to each one's `hub`, where `dates` leaves out
+//! those that it has had. A group's bulletins must leave in the order of its log: nodes pass over what comes late.
 
 use crate::actors::apply::Publication;
 use crate::actors::dates::is_older;

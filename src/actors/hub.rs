@@ -1,7 +1,8 @@
 //! Who listens to which channel, among the clients of this node, and what the others' clients hear.
 //!
-//! A message is brought once at most, in the order in which each publisher sent them. Who does not take them is
-//! let go, so that a slow client costs a bounded amount of memory, and so do all together.
+//! A message is brought once at most, in the order in which each publisher sent them; those of bulletins in the
+//! order of their group's log. Who does not take them is let go, so that a slow client costs a bounded amount of
+//! memory, and so do all together.
 
 use super::dates::Dates;
 use super::ear::{Ear, Heard, Kept};

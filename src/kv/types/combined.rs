@@ -20,7 +20,7 @@ use std::collections::BTreeMap;
 
 /// From this feature level on scores are added from the smallest set on, as by Redis' `zunionInterDiffGenericCommand`.
 const SUMS_LEVEL: u32 = 17;
-/// From this one on the sets of ZUNIONSTORE and ZINTERSTORE may have so many bytes, which take seconds. Reads of more
+/// From this one on the sets of ZUNIONSTORE and ZINTERSTORE may have so many bytes. Reads of more
 /// than fits a reply go on beside the group.
 const RESULT_LEVEL: u32 = 24;
 const MERGED_BYTES_MAX: u64 = 512 * 1024 * 1024;
