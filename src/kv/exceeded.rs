@@ -26,3 +26,16 @@ pub(super) fn is_one(code: &str, text: &str, level: u32) -> bool {
         || level >= MORE_LEVEL
             && (is_among(&[SWAP, FLUSH, KEY]) || matches!(code, "CROSSSLOT" | "OOM"))
 }
+
+pub(super) const RUNAWAYS: &str = "scripts just before this one had to be ended";
+pub(super) const BATCH_TIME: &str =
+    "the commands sent together take too long, send fewer at a time";
+pub(super) const BATCH_WRITES: &str =
+    "the commands sent together write too much, send fewer at a time";
+pub(super) const BATCH_REPLIES: &str =
+    "the commands sent together answer too much, send fewer at a time";
+
+/// Whether a command was not begun because of those before it in its entry.
+pub(super) fn is_of_batch(text: &str) -> bool {
+    [RUNAWAYS, BATCH_TIME, BATCH_WRITES, BATCH_REPLIES].iter().any(|start| text.starts_with(start))
+}

@@ -155,6 +155,12 @@ impl ReplyError {
         )
     }
 
+    /// Whether it is a "not done" of one copy of a request only. What a group has kept for a session, all copies get.
+    #[must_use]
+    pub fn is_of_one_copy(&self) -> bool {
+        self.code == "TRYAGAIN" && !exceeded::is_of_batch(&self.text)
+    }
+
     /// This "not done" of one copy of a request, while another may yet be carried out.
     #[must_use]
     pub fn doubted(&self) -> Self {

@@ -48,12 +48,16 @@ fn a_script_runs_once_whatever_its_error_says() {
 #[test]
 fn a_pipeline_of_scripts_without_an_end_is_over_after_a_few() {
     const SENT: usize = 500;
-    let cluster = Cluster::start_with(gate::half(), &[]);
+    let cluster = Cluster::start_plain(gate::half());
     for node in 1..=3 {
         let (mut client, key) = (cluster.client(node), format!("begun:{node}"));
         let text = b"redis.call('incr', KEYS[1]) while true do end";
         let script = request(&[b"EVAL", text, b"1", key.as_bytes()]);
         client.send(&script.repeat(SENT)).expect("it listens");
+        // What is forwarded then goes to the new leader as well.
+        for leader in ["2", "3", "1"] {
+            cluster.ctl(&["leader", "transfer", "1", leader]);
+        }
         let replies =
             Vec::from_iter((0..SENT).map(|_| client.read().expect("a reply").to_string()));
         let count = |part: &str| replies.iter().filter(|reply| reply.contains(part)).count();

@@ -113,17 +113,13 @@ impl Budget {
         };
         let written = self.rows.saturating_sub(self.rows_before);
         if written >= ROW_BYTES_MAX && command.is_write() && !removes {
-            return Err(ReplyError::not_done(
-                "the commands sent together write too much, send fewer at a time",
-            ));
+            return Err(ReplyError::not_done(exceeded::BATCH_WRITES));
         }
         let is_tight = self.full || self.room() < SCRIPT_ROOM_MIN;
         let answers_too_much = self.replies >= ANSWERED_BYTES_MAX && self.level >= ANSWERED_LEVEL
             || is_tight && self.level >= SCRIPT_ROOM_LEVEL && command.has_script();
         if answers_too_much && command.is_write() {
-            return Err(ReplyError::not_done(
-                "the commands sent together answer too much, send fewer at a time",
-            ));
+            return Err(ReplyError::not_done(exceeded::BATCH_REPLIES));
         }
         if self.full && !command.is_write() {
             return Err(ReplyError::reply_too_large());

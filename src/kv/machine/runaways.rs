@@ -11,6 +11,7 @@
 
 use super::state::Machine;
 use crate::kv::command::Command;
+use crate::kv::exceeded;
 use crate::kv::reply::ReplyError;
 use std::cell::Cell;
 
@@ -70,7 +71,7 @@ impl Runaways {
     /// Refuses a script, or a whole transaction that has one, before it has done anything.
     pub(super) fn admit(&self, command: &Command, level: u32) -> Result<(), ReplyError> {
         if self.ended.get() >= RUNAWAYS_MAX && level >= RUNAWAYS_LEVEL && command.has_script() {
-            return Err(ReplyError::not_done("scripts just before this one had to be ended"));
+            return Err(ReplyError::not_done(exceeded::RUNAWAYS));
         }
         Ok(())
     }
@@ -82,8 +83,7 @@ impl Machine {
         let most = (self.budget.level() >= EFFORT_LEVEL).then_some(EFFORT_MAX);
         let spent = self.runaways.spent.get() - self.runaways.spent_before.get();
         if most.is_some_and(|most| spent > most) {
-            let text = "the commands sent together take too long, send fewer at a time";
-            return Err(ReplyError::not_done(text));
+            return Err(ReplyError::not_done(exceeded::BATCH_TIME));
         }
         // What was read ahead differs between replicas.
         self.effort.take();

@@ -143,10 +143,10 @@ fn is_crowded_out(replies: &[Reply]) -> bool {
     matches!(replies.first(), Some(Reply::Error(error)) if *error == ReplyError::crowded_out())
 }
 
-/// Replies to a unit of which a copy is still on its way: what this one did not do, that one may.
+/// Replies to a unit of which a copy is still on its way: what its session has refused, that one may do.
 fn doubted(replies: Vec<Reply>) -> Vec<Reply> {
     let doubt = |reply| match reply {
-        Reply::Error(error) if error.code == "TRYAGAIN" => error.doubted().into(),
+        Reply::Error(error) if error.is_of_one_copy() => error.doubted().into(),
         reply => reply,
     };
     replies.into_iter().map(doubt).collect()

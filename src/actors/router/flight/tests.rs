@@ -97,6 +97,20 @@ fn with_another_copy_on_its_way_the_number_stays() {
 }
 
 #[test]
+fn a_refusal_that_every_copy_gets_is_certain() {
+    actix_rt::System::new().block_on(async {
+        let router = router();
+        let (ticket, unit) = submit(&router);
+        forward(&router, unit);
+        forward(&router, unit);
+        let refusal = ReplyError::not_done("scripts just before this one had to be ended");
+        let outcome = Outcome::Done(vec![refusal.into()]);
+        router.answered(vec![Answer { unit, outcome: outcome.clone() }]);
+        assert_eq!(ticket.await[0].outcome, outcome);
+    });
+}
+
+#[test]
 fn what_has_settled_does_not_leave_any_more() {
     actix_rt::System::new().block_on(async {
         let router = router();

@@ -1,8 +1,9 @@
 //! Whatever is sent together holds up its group for a limited time.
 
 use super::{Replica, b, bulk, error, get, parsed, set};
-use crate::kv::{Command, EntryBuilder, Reply, ScanPage};
+use crate::kv::{Command, EntryBuilder, Reply, ScanPage, SessionRef};
 use crate::limits::BUCKETS;
+use crate::shard::LEVEL_NEWEST;
 use crate::time::UnixMillis;
 
 /// Its steps are soon gone.
@@ -40,6 +41,20 @@ fn behind_two_of_an_entry_no_script_is_begun() {
     );
     assert_eq!(outcomes(&entry(&mut replica, 12, &[&fine])), "done");
     assert_eq!(outcomes(&entry(&mut replica, 11, &commands)), "ERR done ERR ERR done done");
+}
+
+#[test]
+fn a_copy_of_a_script_that_was_not_begun_is_not_begun_either() {
+    let [endless, fine] = [ENDLESS, "return 1"].map(|text| parsed(&["EVAL", text, "0"]));
+    let mut replica = Replica::new();
+    let expires = UnixMillis(replica.time + 1_000);
+    let request = Some(SessionRef { client: 1, sequence: 1, lowest_unanswered: 1, expires });
+    let mut first = EntryBuilder::new(UnixMillis(replica.time)).of_level(LEVEL_NEWEST);
+    (0..2).for_each(|_| first.push(&endless, None));
+    first.push(&fine, request);
+    let refusal = replica.apply(&first.finish()).pop().expect("a reply");
+    assert!(matches!(&refusal, Reply::Error(it) if it.is_verdict() && !it.is_of_one_copy()));
+    assert_eq!(replica.run_under(fine, request).without_news(&mut Vec::new()), refusal);
 }
 
 #[test]
