@@ -2,7 +2,8 @@
 //! and so that it is told *not done* (never a guess) when another leader's entry takes the place.
 //!
 //! An entry that is overwritten in this log is not yet lost: another replica may still hold it, lead next
-//! and commit it. So its units wait until something is committed in its place.
+//! and commit it. So its units wait until something is committed in its place, or before it by a
+//! later leader.
 
 use super::event::{ReplyTo, Route};
 use crate::ids::{Index, Term};
@@ -76,7 +77,18 @@ impl Proposals {
                 self.answer(&routes, &Outcome::NotDone(Refusal::Overwritten), answers);
             }
         }
+        self.outdate(term, answers);
         found
+    }
+
+    /// An entry of this term is committed before all that wait. Terms never fall along a log, so those of earlier
+    /// ones are lost; and in an idle group nothing may come to take their places.
+    pub(super) fn outdate(&mut self, term: Term, answers: &mut Vec<(ReplyTo, Answer)>) {
+        let mut lost = Vec::from_iter(self.overwritten.extract_if(.., |one| one.1 < term));
+        lost.extend(self.entries.drain(..self.entries.partition_point(|one| one.1 < term)));
+        for (_, _, routes) in lost {
+            self.answer(&routes, &Outcome::NotDone(Refusal::Overwritten), answers);
+        }
     }
 
     /// The state jumped to a snapshot at `index`: what became of the entries before it is not known.
@@ -169,6 +181,18 @@ mod tests {
     }
 
     #[test]
+    fn what_stood_behind_the_first_entry_of_a_later_leader_is_not_done() {
+        let (mut proposals, mut answers) = (Proposals::default(), Vec::new());
+        proposals.push(Index(6), Term(2), route(1));
+        proposals.overwrite(&[entry(5, 3)]);
+        proposals.committed(Index(4), Term(2), &mut answers);
+        assert!(answers.is_empty());
+        proposals.committed(Index(5), Term(3), &mut answers);
+        assert_eq!(answers[0].1.outcome, Outcome::NotDone(Refusal::Overwritten));
+        assert_eq!((answers.len(), proposals.units()), (1, 0));
+    }
+
+    #[test]
     fn what_was_overwritten_and_then_abandoned_is_not_known() {
         let (mut proposals, mut answers) = (Proposals::default(), Vec::new());
         proposals.push(Index(5), Term(2), route(1));
@@ -188,5 +212,9 @@ mod tests {
         assert_eq!(answers.len(), 1);
         assert_eq!(answers[0].1.outcome, Outcome::Unknown);
         assert_eq!(proposals.units(), 1);
+        proposals.outdate(Term(2), &mut answers);
+        assert_eq!(proposals.units(), 1, "the snapshot is of its own leader");
+        proposals.outdate(Term(3), &mut answers);
+        assert_eq!(answers[1].1.outcome, Outcome::NotDone(Refusal::Overwritten));
     }
 }

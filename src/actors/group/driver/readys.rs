@@ -228,13 +228,14 @@ impl Driver {
         now: MonoMillis,
         out: &mut Effects,
     ) {
-        let (index, membership) = (meta.index, meta.membership.clone());
+        let (index, term, membership) = (meta.index, meta.term, meta.membership.clone());
         if self.raft.snapshot_installed(meta).is_err() {
             return;
         }
         self.memberships.restart(index, membership.clone());
         out.membership = Some(membership);
         self.proposals.forget_through(index, &mut out.answers);
+        self.proposals.outdate(term, &mut out.answers);
         self.log.forget_through(index);
         self.handed_over = self.handed_over.max(index);
         self.applied(applied, now);
