@@ -49,8 +49,7 @@ impl Neighbours {
         self.spread_ticks = spread_ticks;
         raft.set_unfit(self.unfit());
         raft.set_append_max(self.health.append_max);
-        let alone = raft.membership().everyone() == [self.own];
-        if self.health.stuck && raft.is_leader() && !alone {
+        if self.health.stuck && raft.is_leader() && self.has_heir(raft) {
             raft.step_down();
         }
         let restarted = |health: &Health, node| {
@@ -125,6 +124,16 @@ impl Neighbours {
             unfit.push(self.own);
         }
         unfit
+    }
+
+    /// Whether another voter is better off than this one, whose disk is stuck. Disks that share their storage stall
+    /// together: then nobody could be elected, and a leader still answers reads.
+    fn has_heir(&self, raft: &Raft) -> bool {
+        self.health.peers.iter().any(|(node, peer)| {
+            raft.membership().is_voter(*node)
+                && peer.state != PeerState::Lost
+                && (!peer.disk_slow || self.health.stuck_long)
+        })
     }
 
     /// Whether this node had better not lead while another voter could.
@@ -422,6 +431,20 @@ mod tests {
         let stuck = Health { slow: true, stuck: true, ..(*all_well()).clone() };
         neighbours.learn(&mut raft, Arc::new(stuck), 1);
         assert!(!raft.is_leader());
+    }
+
+    #[test]
+    fn a_leader_stays_while_all_disks_stall() {
+        let stays = |state, stuck_long| {
+            let (mut neighbours, mut raft) = leader();
+            let mut health =
+                Health { slow: true, stuck: true, stuck_long, ..(*all_well()).clone() };
+            health.peers.values_mut().for_each(|peer| (peer.disk_slow, peer.state) = (true, state));
+            neighbours.learn(&mut raft, Arc::new(health), 1);
+            raft.is_leader()
+        };
+        assert!(stays(PeerState::Well, false) && stays(PeerState::Lost, true));
+        assert!(!stays(PeerState::Well, true), "the others are slow, but they sync");
     }
 
     #[test]

@@ -17,6 +17,8 @@ pub struct Health {
     pub append_max: Option<usize>,
     /// This node's log has not been able to sync for so long that others take the node for lost.
     pub stuck: bool,
+    /// For so long that others whose disks have stalled with it are lost by now.
+    pub stuck_long: bool,
 }
 
 /// How another node is.

@@ -140,8 +140,10 @@ impl Warden {
                     tracing::info!(%peer, state = ?now.state, "liveness");
                 }
             }
-            if old.slow != health.slow {
-                tracing::warn!(slow = health.slow, "this node's disk keeps its log waiting");
+            match (old.slow, health.slow) {
+                (false, true) => tracing::warn!("this node's disk keeps its log waiting"),
+                (true, false) => tracing::info!("this node's disk is quick again"),
+                _ => {}
             }
             // Each replica takes the one that concerns it; of several nodes at once, the largest.
             let led = |node| shared.boards().values().filter(|b| b.leader() == Some(node)).count();

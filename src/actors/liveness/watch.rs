@@ -21,6 +21,9 @@ pub(super) const SILENCE_MILLIS: u64 =
     limits::TICK.as_millis() as u64 * limits::ELECTION_TICKS as u64;
 /// Steps that come later than this after the last one show that this process was held up, milliseconds.
 pub(super) const HELD_UP_MILLIS: u64 = 6 * limits::TICK.as_millis() as u64;
+/// A peer whose disk was stuck when this node's was is lost after a silence, and half of one is left for pulses that
+/// come late, milliseconds.
+const STUCK_LONG_MILLIS: u64 = SILENCE_MILLIS * 3 / 2;
 /// How long a lost lead is told, milliseconds: several times as long as it takes to notice a connection
 /// that is gone.
 const TOLD_MILLIS: u64 = 4 * SILENCE_MILLIS;
@@ -52,6 +55,7 @@ pub struct Watch {
     told: Arc<Health>,
     peers: BTreeMap<NodeId, Beat>,
     stepped_at: Option<MonoMillis>,
+    stuck_since: Option<MonoMillis>,
     /// Leads that have ended elsewhere since the last step.
     ended: Vec<Ended>,
     /// Leads that have ended here, until which term, and when.
@@ -114,6 +118,9 @@ impl Watch {
         let gap = self.stepped_at.map_or(0, |last| now.since(last));
         self.stepped_at = Some(now);
         (self.health.slow, self.health.stuck) = (slow, stuck);
+        self.stuck_since = stuck.then(|| self.stuck_since.unwrap_or(now));
+        self.health.stuck_long =
+            self.stuck_since.is_some_and(|at| now.since(at) >= STUCK_LONG_MILLIS);
         for peer in peers {
             self.health.peers.entry(*peer).or_default();
             self.peers.entry(*peer).or_insert_with(|| Beat::new(now));
@@ -211,6 +218,17 @@ mod tests {
         assert_eq!(story.pass(5_000), [], "it is told once");
         story.hear(&pulse(7, 2));
         assert_eq!(story.pass(50), [PeerState::Well]);
+    }
+
+    #[test]
+    fn a_disk_is_stuck_for_long_only_without_a_break() {
+        let mut watch = Watch::default();
+        let steps = [(0, true), (1_000, false), (1_050, true), (2_200, true), (2_250, true)];
+        let is_long = steps.map(|(now, stuck)| {
+            watch.step(MonoMillis(now), &[], true, stuck);
+            watch.health.stuck_long
+        });
+        assert_eq!(is_long, [false, false, false, false, true]);
     }
 
     #[test]
