@@ -48,7 +48,7 @@ impl Machine {
                 self.runaways.admit(command, self.budget.level())?;
                 self.run_together(rows, watched, commands)
             }
-            Command::Watch { keys } => self.watch(keys),
+            Command::Watch { keys } => self.watch(rows, keys),
             Command::Publish(news) => {
                 Ok(Reply::Published(vec![news.clone()], Box::new(Reply::Integer(0))))
             }

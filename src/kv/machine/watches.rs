@@ -6,10 +6,12 @@
 
 use super::fault::{Answer, DamagedRow, Fault, OpenError};
 use super::layout::{Held, Layout, PREFIX_BYTES, data_home, data_key};
+use super::notes::Presence;
 use super::state::Machine;
 use crate::codec;
 use crate::database::split;
 use crate::effort::Cost;
+use crate::kv::answer::check_time;
 use crate::kv::reply::Reply;
 use crate::rows::{RowGeneration, Rows};
 use crate::time::UnixMillis;
@@ -29,6 +31,8 @@ const DUE_LEVEL: u32 = 13;
 /// From this one on a collection that is never stored has changed all the same, and moments go on where a bucket
 /// arrives.
 pub(super) const PASSING_LEVEL: u32 = 21;
+/// From this one on a key that has expired is removed before it is watched: the sweep would change it afterwards.
+const SWEPT_LEVEL: u32 = 24;
 
 /// See the module's first lines. Moments are counted: each watch and each change is a later one.
 #[derive(Debug, Default)]
@@ -152,10 +156,17 @@ impl Watches {
 
 impl Machine {
     /// Watches keys: answers the moment from which on their changes count.
-    pub(super) fn watch(&mut self, keys: &[Bytes]) -> Answer {
+    pub(super) fn watch(&mut self, rows: &mut impl Rows, keys: &[Bytes]) -> Answer {
         self.check_keys(keys)?;
         for key in keys {
-            let (_, _, row) = self.row_of(key)?;
+            let (bucket, _, row) = self.row_of(key)?;
+            if self.budget.level() >= SWEPT_LEVEL {
+                check_time(&self.effort)?;
+                let slot = self.load(rows, bucket, row.clone(), key.len())?;
+                if slot.presence == Presence::Expired {
+                    self.remove(rows, slot);
+                }
+            }
             self.watches.watch(&row);
         }
         Ok(Reply::Integer(i64::try_from(self.watches.now).map_err(|_| DamagedRow("watches"))?))

@@ -1,6 +1,6 @@
 //! What several sets have together, found one by one: a node of each is in memory, however large they are.
 
-use super::walk::{MERGING_LEVEL, WALKED_MAX, WALKED_TIMES, Walk, check_walk, is_walked};
+use super::walk::{MERGING_LEVEL, WALKED_MAX, WALKED_TIMES, Walk, check_combined, is_walked};
 use crate::kv::answer::{Fault, check_time};
 use crate::kv::keys::{Keys, Kind};
 use bytes::Bytes;
@@ -59,7 +59,7 @@ impl<'a> Combined<'a> {
             combined.walks.extend(sizes.iter().map(|(_, name)| Walk::new(name)));
         } else if let [((_, first_bytes), first), others @ ..] = &sizes[..] {
             let ground = keys.open(first)?.1;
-            check_walk(ground, *first_bytes)?;
+            check_combined(ground, *first_bytes)?;
             combined.walks.push(Walk::new(first));
             for ((_, bytes), name) in others {
                 let is_walked = match how {

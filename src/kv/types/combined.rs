@@ -6,8 +6,8 @@ use super::passes::Passes;
 use super::ranges::store;
 use super::scores::{SCORE_BYTES, Scored, Scores, order, scored, shown};
 use super::walk::{
-    CORNERS_LEVEL, MERGING_LEVEL, THRIFTY_LEVEL, WALKED_MAX, WALKED_TIMES, Walk, check_walk,
-    is_walked, kept_max,
+    CORNERS_LEVEL, MERGING_LEVEL, RESULT_LEVEL, THRIFTY_LEVEL, WALKED_MAX, WALKED_TIMES, Walk,
+    check_combined, is_walked, kept_max,
 };
 use crate::kv::answer::{Answer, Fault, check_time};
 use crate::kv::flow::{Head, Shape};
@@ -20,10 +20,6 @@ use std::collections::BTreeMap;
 
 /// From this feature level on scores are added from the smallest set on, as by Redis' `zunionInterDiffGenericCommand`.
 const SUMS_LEVEL: u32 = 17;
-/// From this one on the sets of ZUNIONSTORE and ZINTERSTORE may have so many bytes. Reads of more
-/// than fits a reply go on beside the group.
-const RESULT_LEVEL: u32 = 24;
-const MERGED_BYTES_MAX: u64 = 512 * 1024 * 1024;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Combine {
@@ -57,8 +53,6 @@ struct Wanted<'a> {
     aggregate: Aggregate,
     with_scores: bool,
     limit: u64,
-    /// The result has to fit into memory, and not the sets.
-    is_result_bounded: bool,
 }
 
 impl<'a> Wanted<'a> {
@@ -86,7 +80,6 @@ impl<'a> Wanted<'a> {
             aggregate: Aggregate::Sum,
             with_scores: false,
             limit: 0,
-            is_result_bounded: false,
         };
         let (mut options, is_card) = (options.iter(), command.eq_ignore_ascii_case(b"zintercard"));
         while let Some(option) = options.next() {
@@ -155,7 +148,7 @@ fn chosen(
 ) -> Result<Vec<Scored>, Fault> {
     let (entry, ground) = keys.open(key)?;
     let Some(held) = members_of(entry)? else { return Ok(Vec::new()) };
-    check_walk(ground, held.bytes())?;
+    check_combined(ground, held.bytes())?;
     let (has_scores, most) = (held.kind() == Kind::SortedSet, kept_max(ground));
     let (mut walk, mut found, mut bytes) = (Walk::new(key), Vec::new(), 0);
     let show = |element: &Element<'_>| match has_scores {
@@ -234,7 +227,7 @@ fn combine(keys: &mut dyn Keys, wanted: &Wanted<'_>, how: Combine) -> Result<Vec
         Combine::Union | Combine::Inter
             if keys.open(&wanted.names[0])?.1.level() >= MERGING_LEVEL =>
         {
-            let most = match wanted.is_result_bounded {
+            let most = match keys.level() >= RESULT_LEVEL {
                 true => kept_max(keys.open(&wanted.names[0])?.1),
                 // They are no more than the sets hold, of which too much is refused.
                 false => usize::MAX,
@@ -297,9 +290,7 @@ fn each_combined(
         Combine::Inter => sizes.iter().copied().min().unwrap_or(0),
         Combine::Diff => sizes[0],
     };
-    if !wanted.is_result_bounded || bytes > MERGED_BYTES_MAX {
-        check_walk(keys.open(&wanted.names[0])?.1, bytes)?;
-    }
+    check_combined(keys.open(&wanted.names[0])?.1, bytes)?;
     let mut left = if how == Combine::Inter { WALKED_MAX } else { usize::MAX };
     let (walked, asked): (Vec<_>, Vec<_>) = wanted.names.iter().enumerate().partition(|(at, _)| {
         let is_walked = left > 0 && sizes[*at] <= bytes.saturating_mul(WALKED_TIMES);
@@ -390,11 +381,10 @@ fn show(keys: &mut dyn Keys, words: &[Bytes], how: Combine) -> Answer {
 }
 
 fn keep(keys: &mut dyn Keys, words: &[Bytes], how: Combine, event: &'static str) -> Answer {
-    let mut wanted = Wanted::parse(keys, &words[2..], &words[0], how)?;
+    let wanted = Wanted::parse(keys, &words[2..], &words[0], how)?;
     if wanted.with_scores {
         return syntax();
     }
-    wanted.is_result_bounded = keys.level() >= RESULT_LEVEL;
     let found = combine(keys, &wanted, how)?;
     store(keys, &words[1], found, event)
 }

@@ -1,6 +1,7 @@
 //! One of several collections that are gone through together: some of it is in memory at a time, however large it is.
 
 use crate::kv::answer::{Fault, check_time};
+use crate::kv::flow::BRIEF_BYTES_MAX;
 use crate::kv::keys::{Ground, Keys, Value};
 use crate::kv::reply::ReplyError;
 use crate::kv::tree::{Cursor, Element};
@@ -18,6 +19,9 @@ pub(super) const MERGING_LEVEL: u32 = 11;
 pub(super) const COUNTED_LEVEL: u32 = 13;
 /// The first at which `ZADD NX INCR`, a weight of 0 in ZINTER, and SSCAN of a small set are as in Redis 7.2.
 pub(super) const CORNERS_LEVEL: u32 = 22;
+/// The first at which the result of combining sets has to fit into memory, and the sets may have so many bytes.
+pub(super) const RESULT_LEVEL: u32 = 24;
+const COMBINED_BYTES_MAX: u64 = 512 * 1024 * 1024;
 /// A set that is more than so many times as large as another is asked for the members of that. To ask for one
 /// takes about as long as to pass over so many.
 pub(super) const WALKED_TIMES: u64 = 8;
@@ -79,6 +83,13 @@ pub(super) fn check_walk(ground: &dyn Ground, bytes: u64) -> Result<(), Fault> {
         return Err(ReplyError::reply_too_large().into());
     }
     Ok(())
+}
+
+/// The same for sets that are combined, of which little is kept. Who has asked for a brief reply can go on beside the
+/// group, and is sent there early.
+pub(super) fn check_combined(ground: &dyn Ground, bytes: u64) -> Result<(), Fault> {
+    let may_be_long = ground.level() >= RESULT_LEVEL && ground.room() > BRIEF_BYTES_MAX as usize;
+    if may_be_long && bytes <= COMBINED_BYTES_MAX { Ok(()) } else { check_walk(ground, bytes) }
 }
 
 /// Whether a set that is taken from another is gone through, by the bytes of both. Else it is asked for each member

@@ -215,3 +215,40 @@ fn what_is_stored_has_to_fit_and_not_what_it_is_made_of() {
     assert_eq!(replica.run_at(24, &words("ZUNIONSTORE kept 3 one other plain")), refusal.into());
     replica.check_parts();
 }
+
+#[test]
+fn sets_that_are_larger_than_a_reply_are_combined_within_an_entry() {
+    let mut replica = Replica::new();
+    let member = "m".repeat(900_000);
+    for (key, first) in [("one", 0), ("other", 2)] {
+        for at in first..first + 80 {
+            replica.run(words(&format!("SADD {key} {at}{member}")));
+        }
+    }
+    for (line, size) in [
+        ("SINTERCARD 2 one other", 78),
+        ("ZINTERCARD 2 one other LIMIT 5", 5),
+        ("SDIFF one other", 2),
+        ("ZDIFF 2 one other", 2),
+        ("SDIFFSTORE kept one other", 2),
+        ("ZDIFFSTORE kept 2 other one", 2),
+    ] {
+        assert!(replica.run_at(23, &words(line)).is_too_large(), "{line}");
+        match replica.run_at(24, &words(line)) {
+            Reply::Set(members) | Reply::Array(members) => {
+                assert_eq!(members.len(), size, "{line}")
+            }
+            count => assert_eq!(count, Reply::Integer(size as i64), "{line}"),
+        }
+    }
+    for line in [
+        "SINTER one other",
+        "ZINTER 2 one other",
+        "ZUNION 2 one other",
+        "SINTERSTORE kept one other",
+    ] {
+        assert!(replica.run_at(24, &words(line)).is_too_large(), "{line}");
+    }
+    // Alone it does not keep its group waiting.
+    assert!(replica.read(&words("SINTERCARD 2 one other").briefly(24)).is_too_large());
+}

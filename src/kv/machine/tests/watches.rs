@@ -3,7 +3,7 @@
 use super::alike::watch;
 use super::moves::{begin, bucket_ranges, copy_all, hand_off};
 use super::runaways::together;
-use super::{Replica, b, set, words};
+use super::{Replica, b, parsed, set, words};
 use crate::ids::GroupId;
 use crate::kv::migration::MoveRecord;
 use crate::kv::{Command, EntryBuilder, Reply};
@@ -43,4 +43,25 @@ fn a_watch_is_not_revived_by_another_where_its_bucket_arrives() {
     for behind in [0, 500] {
         assert!(is_noticed(21, behind) && !is_noticed(20, behind), "{behind}");
     }
+}
+
+#[test]
+fn a_key_that_had_expired_before_it_was_watched_is_not_changed_by_the_sweep() {
+    let is_noticed = |level| {
+        let mut replica = Replica::new();
+        // More than one entry sweeps.
+        let names = Vec::from_iter((0..1_000).map(|number| number.to_string()));
+        for name in &names {
+            replica.run_at(level, &parsed(&["SET", name, "v", "PX", "10"]));
+        }
+        replica.time += 100;
+        let keys = Vec::from_iter(names.iter().map(|name| b(name)));
+        let since = replica.run_at(level, &Command::Watch { keys: keys.clone() });
+        let Reply::Integer(since) = since else { panic!("{since:?}") };
+        (0..10).for_each(|_| replica.tick(1));
+        let watched = keys.into_iter().map(|key| (key, since.cast_unsigned())).collect();
+        let exec = Command::Together { watched, commands: vec![set("done", "yes")] };
+        replica.run_at(level, &exec) == Reply::NilArray
+    };
+    assert!(is_noticed(23) && !is_noticed(24));
 }
