@@ -11,7 +11,6 @@ use crate::actors::shared::Shared;
 use crate::ids::GroupId;
 use crate::limits::REQUEST_TIMEOUT;
 use crate::net::message::{Bulletin, Dated, Tally};
-use crate::shard::GroupInfo;
 use crate::time::UnixMillis;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -22,16 +21,6 @@ const INHERITED_MILLIS: u64 = 2 * REQUEST_TIMEOUT.as_millis() as u64;
 /// So long answers wait while a link is crowded: far less than after which their commands are sent again.
 const ROOM_PATIENCE: Duration = Duration::from_millis(500);
 
-/// What most of a group's nodes take for the time: this node's own clock may be the one that is wrong.
-fn clock(shared: &Shared, group: GroupId) -> UnixMillis {
-    let (wall, routing) = (shared.wall(), shared.routing());
-    let info = routing.as_ref().and_then(|routing| routing.table().groups.get(&group));
-    let median = |info: &GroupInfo| {
-        shared.peers.clocks.median(shared.node, &info.replicas, wall, shared.mono())
-    };
-    info.and_then(median).unwrap_or(wall)
-}
-
 /// Sends messages on their way at once. What is returned waits until they are heard, and answers their clients.
 pub(super) fn tell(
     shared: &Arc<Shared>,
@@ -39,7 +28,10 @@ pub(super) fn tell(
     ahead: i64,
     Publication { mut messages, withheld }: Publication,
 ) -> impl Future<Output = ()> + use<> {
-    let now = UnixMillis(clock(shared, group).0.saturating_add_signed(ahead));
+    let routing = shared.routing();
+    let info = routing.as_ref().and_then(|routing| routing.table().groups.get(&group));
+    let wall = shared.agreed_wall(info.map_or(&[], |info| &info.replicas), shared.mono());
+    let now = UnixMillis(wall.0.saturating_add_signed(ahead));
     messages.retain(|one| !is_older(one, now, INHERITED_MILLIS));
     let begin = |messages: Vec<Dated>| {
         let dates = Vec::from_iter(messages.iter().map(|one| one.date));

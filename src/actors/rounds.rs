@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// How long other nodes are waited for when they are told a message. See [`tardy`] for those that are not.
+/// How long other nodes are waited for when they are told a message.
 const PATIENCE: Duration = Duration::from_millis(tardy::PATIENCE_MILLIS);
 /// The same for other questions, and for room on the way: longer than it takes to find that a node is lost.
 const LONG_PATIENCE: Duration = Duration::from_secs(2);
@@ -38,6 +38,15 @@ pub(super) async fn await_peers(shared: &Shared) {
     }
 }
 
+/// What goes round, which says how long nodes are waited for.
+#[derive(Clone, Copy)]
+enum Kind {
+    /// Its publisher waits for no node that is [`tardy`].
+    Message,
+    /// Its answer is wrong without a node that is there, however slow.
+    Question,
+}
+
 /// A question on its way through the nodes.
 pub(crate) struct Round {
     shared: Arc<Shared>,
@@ -46,7 +55,7 @@ pub(crate) struct Round {
     own: Option<Tally>,
     missing: BTreeSet<NodeId>,
     began: tokio::time::Instant,
-    patience: Duration,
+    kind: Kind,
     answers: mpsc::UnboundedReceiver<(NodeId, Tally)>,
 }
 
@@ -54,15 +63,15 @@ impl Round {
     /// Asks all nodes; messages are on their way when this returns.
     pub(crate) fn begin(shared: &Arc<Shared>, question: Question) -> Self {
         let own = shared.hub.answer(&question);
-        let patience =
-            if matches!(question, Question::Publish(_)) { PATIENCE } else { LONG_PATIENCE };
-        Self::of(shared, Some(own), patience, |number| PeerMessage::Ask(number, question))
+        let is_message = matches!(question, Question::Publish(_));
+        let kind = if is_message { Kind::Message } else { Kind::Question };
+        Self::of(shared, Some(own), kind, |number| PeerMessage::Ask(number, question))
     }
 
     /// Tells all nodes what a group has published.
     pub(super) fn of_bulletin(shared: &Arc<Shared>, bulletin: Bulletin) -> Self {
         let message = |number| PeerMessage::Ports(number, PortMessage::Bulletin(bulletin.clone()));
-        let mut round = Self::of(shared, None, PATIENCE, message);
+        let mut round = Self::of(shared, None, Kind::Message, message);
         round.own = Some(Tally::Numbers(shared.hub.give(bulletin, shared.mono())));
         round
     }
@@ -77,13 +86,13 @@ impl Round {
 
     /// Asks the other nodes something that is worth waiting longer for.
     pub(crate) fn among_ports(shared: &Arc<Shared>, message: PortMessage) -> Self {
-        Self::of(shared, None, LONG_PATIENCE, |number| PeerMessage::Ports(number, message))
+        Self::of(shared, None, Kind::Question, |number| PeerMessage::Ports(number, message))
     }
 
     fn of(
         shared: &Arc<Shared>,
         own: Option<Tally>,
-        patience: Duration,
+        kind: Kind,
         message: impl FnOnce(u64) -> PeerMessage,
     ) -> Self {
         let (sender, answers) = mpsc::unbounded_channel();
@@ -96,7 +105,7 @@ impl Round {
             missing.remove(&untold);
         }
         let began = tokio::time::Instant::now();
-        Self { shared: shared.clone(), number, own, missing, began, patience, answers }
+        Self { shared: shared.clone(), number, own, missing, began, kind, answers }
     }
 
     /// Sends on what scripts have published below feature level 24; who hears it, nobody asks.
@@ -111,7 +120,10 @@ impl Round {
     /// What they say, as far as they do so in time.
     pub(crate) async fn finish(mut self) -> Vec<Tally> {
         let mut all: Vec<_> = self.own.take().into_iter().collect();
-        let end = self.began + self.patience;
+        let end = match self.kind {
+            Kind::Message => self.began + PATIENCE,
+            Kind::Question => self.began + LONG_PATIENCE,
+        };
         while self.is_any_awaited() {
             // A node may be lost meanwhile.
             let look = end.min(tokio::time::Instant::now() + PATIENCE);
@@ -132,12 +144,13 @@ impl Round {
     }
 
     fn is_any_awaited(&mut self) -> bool {
-        if self.patience == PATIENCE {
-            let tardy = self.shared.hub.tardy();
-            self.missing.retain(|peer| !tardy.is_silent(*peer));
-        } else {
-            // A node that was slow once is still waited for.
-            self.missing.retain(|peer| !self.shared.is_mute(*peer));
+        match self.kind {
+            _ if self.missing.is_empty() => {}
+            Kind::Message => {
+                let tardy = self.shared.hub.tardy();
+                self.missing.retain(|peer| !tardy.is_silent(*peer));
+            }
+            Kind::Question => self.missing.retain(|peer| !self.shared.is_mute(*peer)),
         }
         !self.missing.is_empty()
     }

@@ -156,7 +156,13 @@ impl Shared {
         UnixMillis(self.wall_micros() / 1_000)
     }
 
-    /// The same in Unix microseconds.
+    /// What most of these nodes take for the time, if that is known: this machine's clock may be the wrong one.
+    pub fn agreed_wall(&self, nodes: &[NodeId], now: MonoMillis) -> UnixMillis {
+        let wall = self.wall();
+        self.peers.clocks.median(self.node, nodes, wall, now).unwrap_or(wall)
+    }
+
+    /// This machine's wall clock in Unix microseconds.
     pub fn wall_micros(&self) -> u64 {
         let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
         let micros = u64::try_from(since.as_micros()).unwrap_or(u64::MAX);

@@ -161,7 +161,7 @@ impl Machine {
         if command.is_write() && !is_counted {
             self.budget.replied(&reply);
         }
-        let reply = self.note_said(command, reply, number);
+        let reply = self.without_said(command, reply, number);
         // Errors are recorded too: a client that was told "not done" must not be proved wrong by a
         // second copy of its request that is still on its way.
         if let Some(mut request) = request {
@@ -183,7 +183,7 @@ impl Machine {
     }
 
     /// Takes out of a reply what was published, so that a retry gets none of it.
-    fn note_said(&mut self, command: &Command, reply: Reply, number: usize) -> Reply {
+    fn without_said(&mut self, command: &Command, reply: Reply, number: usize) -> Reply {
         if self.budget.level() < SAID_LEVEL {
             return reply;
         }

@@ -110,10 +110,9 @@ impl Inner {
         }
     }
 
-    /// What most nodes take for the time: this node's own clock may be the one that is wrong.
+    /// What most nodes take for the time.
     pub(super) fn clock(&self, now: MonoMillis) -> UnixMillis {
-        let wall = self.shared.wall();
-        self.shared.peers.clocks.median(self.shared.node, &self.nodes, wall, now).unwrap_or(wall)
+        self.shared.agreed_wall(&self.nodes, now)
     }
 
     pub(super) fn group(&self, target: Target) -> Option<GroupId> {
