@@ -129,7 +129,7 @@ impl Breakable {
         let group = status.group(1);
         let is_behind = |one: &Replica| one.node == 3 - self.leader && one.applied < group.commit();
         let was_cut_off = group.leader == Some(self.leader) && group.replicas.iter().any(is_behind);
-        assert!(was_cut_off || status.has_slow_disk(), "{status:?}");
+        assert!(was_cut_off || self.cluster.had_slow_disk(), "{status:?}");
         self.set_broken(false);
         self.cluster.wait_until_whole(WHOLE);
     }
@@ -221,8 +221,12 @@ fn clients_of_a_node_are_answered_while_its_link_is_too_thin_for_the_entries() {
     assert!(output.status.success(), "{}", outside::text(&output));
     let (mut writer, mut reader) = (cluster.client(1), cluster.client(2));
     let value = "v".repeat(128 << 10);
-    // More than ten seconds of that link.
-    (0..400).for_each(|key| assert!(writer.command(&["SET", &key.to_string(), &value]).is_ok()));
+    // More than ten seconds of that link, and faster than it however long a sync takes.
+    for keys in 0..40 {
+        let set = |key| request(&[b"SET", format!("{keys}:{key}").as_bytes(), value.as_bytes()]);
+        writer.send(&Vec::from_iter((0..10).flat_map(set))).expect("it reads");
+        (0..10).for_each(|_| assert!(writer.read().expect("a reply").is_ok()));
+    }
     let begun = Instant::now();
     (1..=10).for_each(|count| assert_eq!(reader.line("INCR count"), Reply::Integer(count)));
     let status = cluster.status();

@@ -172,6 +172,11 @@ impl Nodes {
         String::from_utf8_lossy(&["log", "log-revived"].map(read).concat()).into_owned()
     }
 
+    /// Whether a disk has ever been slow, which moves leads. The status forgets that after ten seconds.
+    pub(crate) fn had_slow_disk(&self) -> bool {
+        (1..=self.count).any(|node| self.log_of(node).contains("disk keeps its log waiting"))
+    }
+
     /// The ends of the nodes' logs, for messages.
     pub(crate) fn node_logs(&self) -> String {
         let mut text = String::new();

@@ -314,7 +314,7 @@ fn check(who: &str, address: &str, script: &Script) {
                 is_left(&got, expected, section_began.elapsed())
             }
             How::Exact | How::AnyOrder => got == *expected,
-            How::Near => near(&got, expected),
+            How::Near => near(&got, expected, section_began.elapsed()),
             How::Kind => kind(&got) == kind(expected),
             How::FirstWord => got.split(' ').next() == expected.split(' ').next(),
         };
@@ -349,12 +349,15 @@ fn is_left(got: &str, expected: &str, passed: Duration) -> bool {
     }
 }
 
-fn near(got: &str, expected: &str) -> bool {
+/// Whether a time is about as expected, which may have run for so long.
+fn near(got: &str, expected: &str, passed: Duration) -> bool {
     let number = |text: &str| text.strip_prefix(':').and_then(|digits| digits.parse::<i64>().ok());
     match (number(got), number(expected)) {
         // Absolute times in the file are of the day it was written; those only agree in their kind.
         (Some(_), Some(expected)) if expected > 1_000_000_000 => true,
-        (Some(got), Some(expected)) => (got - expected).abs() <= 2000,
+        (Some(got), Some(expected)) => {
+            (-2000..=(passed.as_millis() as i64).max(2000)).contains(&(expected - got))
+        }
         _ => false,
     }
 }
