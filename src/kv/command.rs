@@ -140,7 +140,7 @@ pub enum Command {
     CountKeys {
         bucket: Bucket,
     },
-    /// CLUSTER GETKEYSINSLOT.
+    /// The first keys of a bucket, a page at most. Earlier releases send it for CLUSTER GETKEYSINSLOT.
     KeysInBucket {
         bucket: Bucket,
         count: u32,

@@ -8,7 +8,7 @@ use crate::helpers::{GROUP, places};
 use crate::nodes::{NODES, Nodes};
 use crate::reply::Reply;
 use crate::resp::{Client, slot};
-use crate::talk::until;
+use crate::talk::{next, says, until};
 
 const SLOTS: usize = 16_384;
 
@@ -180,6 +180,46 @@ fn keys_of_a_slot_are_counted() {
         let count = cluster.client(node).command(&["CLUSTER", "COUNTKEYSINSLOT", &slot]);
         assert_eq!(count, Reply::Integer(7), "through node {node}");
     }
+}
+
+#[test]
+fn all_keys_of_a_slot_are_listed() {
+    let cluster = Cluster::start_wide(gate::half(), 1, 1);
+    let (mut client, slot) = (cluster.client(1), slot("{listed}"));
+    let pairs = String::from_iter((0..12_000).map(|n| format!(" {{listed}}{n} v")));
+    assert!(client.line(&format!("MSET{pairs}")).is_ok());
+    for (count, expected) in [(0, 0), (1_500, 1_500), (20_000, 12_000)] {
+        let keys = client.line(&format!("CLUSTER GETKEYSINSLOT {slot} {count}"));
+        let names = BTreeSet::from_iter(keys.items().iter().map(Reply::text));
+        assert_eq!([keys.items().len(), names.len()], [expected; 2]);
+    }
+}
+
+#[test]
+fn a_client_that_watches_is_not_sent_away_from_its_watches() {
+    let cluster = Cluster::start_plain(gate::half());
+    let (leader, [mut late, mut lucky]) = until("the leader takes WATCH", || {
+        let leader = cluster.status().group(1).leader?;
+        let mut clients = [leader; 2].map(|node| cluster.cluster_client(node));
+        let [late, lucky] = &mut clients;
+        let replies = [late.line("WATCH a"), lucky.line("WATCH b"), lucky.line("WATCH c")];
+        replies.iter().all(Reply::is_ok).then_some((leader, clients))
+    });
+    says(&mut cluster.client(1), "SET a changed", "+OK");
+    until("another node leads", || {
+        cluster.ctl(&["leader", "transfer", "1", &(leader % NODES + 1).to_string()]);
+        cluster.cluster_client(leader).line("GET a").to_string().contains("MOVED").then_some(())
+    });
+    says(&mut late, "GET a", "changed");
+    for (client, key, expected) in [
+        (&mut late, "a", ["+OK", "+QUEUED", "nil", r#""changed""#]),
+        (&mut lucky, "b", ["+OK", "+QUEUED", "[+OK]", r#""mine""#]),
+    ] {
+        let pipeline = format!("MULTI\r\nSET {key} mine\r\nEXEC\r\nGET {key}\r\n");
+        client.send(pipeline.as_bytes()).expect("it reads");
+        assert_eq!(expected.map(|_| next(client)), expected);
+    }
+    says(&mut cluster.client(1), "MGET a b", r#"["changed", "mine"]"#);
 }
 
 #[test]

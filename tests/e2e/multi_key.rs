@@ -311,5 +311,11 @@ fn a_pipeline_brings_large_values_behind_small_ones() {
     assert!(values[..2] == [Reply::Nil, Reply::Nil], "{} and {}", values[0], values[1]);
     assert!(values[2..].iter().all(|value| *value == Reply::Bulk(large.clone())));
     assert_eq!(values.len(), keys.len());
+    // Behind many small ones the large ones are asked for too boldly.
+    let keys = [&["MGET"][..], &["behind:small"; 1_023], &["behind:large"; 90]].concat();
+    let reply = client.command(&keys);
+    let (small, others) = reply.items().split_at(1_023);
+    assert!(small.iter().all(|value| value.text() == "v") && others.len() == 90);
+    assert!(others.iter().all(|value| *value == Reply::Bulk(large.clone())));
     client.command(&["DEL", "behind:large", "behind:small", "behind:list"]);
 }

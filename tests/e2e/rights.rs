@@ -158,6 +158,9 @@ fn by_no_count_event_or_invalidation() {
     for message in [next(&mut listener), next(&mut listener), keys] {
         assert!(message.contains("app:k") && !message.contains(SECRET), "{message}");
     }
+    // A group may have the name of the word before the keys.
+    says(&mut client, "XREADGROUP COUNT 1 GROUP streams c STREAMS app:s >", "NOGROUP");
+    says(&mut client, "XREADGROUP COUNT 1 GROUP streams app:c STREAMS other:s >", "NOPERM");
     // Rights that go between MULTI and EXEC are gone.
     client.line("MULTI");
     says(&mut client, "GET app:k", "QUEUED");

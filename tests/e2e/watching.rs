@@ -169,8 +169,9 @@ fn the_use_of_a_key_is_known_at_every_node() {
     says(&mut user, "SELECT 1", "+OK");
     user.line(&many);
     assert!(frequency() < 20, "that is another key");
-    says(&mut user, "SELECT 0", "+OK");
-    user.line(&many);
+    for line in ["MULTI", "SELECT 0", many.as_str(), "EXEC"] {
+        user.line(line);
+    }
     assert!(frequency() > 20);
     says(&mut asker, "MULTI", "+OK");
     says(&mut asker, "OBJECT IDLETIME much-used", "+QUEUED");

@@ -5,6 +5,7 @@ mod admission;
 mod commands;
 mod databases;
 mod itself;
+mod keys;
 mod listening;
 mod long;
 mod replies;
@@ -20,15 +21,12 @@ use super::silence::Silence;
 use super::transaction::{Executed, Transaction};
 use super::turn::{Few, Turn};
 use super::values::ValueSize;
-use super::{cluster, together};
 use crate::actors::doors::Guest;
 use crate::actors::rounds::Round;
-use crate::actors::router::Mode;
 use crate::actors::shared::Shared;
-use crate::ids::Bucket;
 use crate::kv::parse::Resolved;
 use crate::kv::spec::{Name, flag};
-use crate::kv::{Command, Reply, ReplyError, Words};
+use crate::kv::{ReplyError, Words};
 use crate::limits;
 use crate::net::resp::{Decoder, ProtocolError, Request, RespVersion};
 use bytes::{Bytes, BytesMut};
@@ -93,7 +91,7 @@ impl Pending {
 
     /// Whether it is this command, or a transaction with it.
     fn has(&self, name: Name) -> bool {
-        self.is(name) || self.within.words.iter().any(|(found, _)| found.command.id == name)
+        self.is(name) || self.within.queued.iter().any(|it| it.found.command.id == name)
     }
 
     /// Whether its user lost the right to it while it waited.
@@ -103,7 +101,7 @@ impl Pending {
 
     /// The words by which the size of its reply is remembered.
     fn words(&self) -> &[Bytes] {
-        self.within.words.first().map_or(&self.request.arguments[..], |(_, words)| words)
+        self.within.queued.first().map_or(&self.request.arguments[..], |it| &it.words)
     }
 
     /// Whether it certainly changes nothing.
@@ -158,6 +156,10 @@ pub(super) struct Connection {
     silence: Silence,
     /// READONLY was sent: reads are answered for all groups that have a replica here.
     readonly: bool,
+    /// It is of the cluster port, and has watched keys since its present commands came: they go to the leaders from
+    /// here. Who followed MOVED would leave its watches behind, and write unguarded: ioredis (`Pipeline.fillResult`)
+    /// and redis-rs (`sync_connection::request`) send a pipeline with MULTI and EXEC again by themselves.
+    stays_here: bool,
     /// CLIENT NO-TOUCH.
     no_touch: bool,
     /// REPLCONF has asked that SYNC brings no keys.
@@ -187,6 +189,7 @@ impl Connection {
             lingers: false,
             silence: Silence::default(),
             readonly: false,
+            stays_here: false,
             no_touch: false,
             wants_functions: false,
             wants_debugger: false,
@@ -315,139 +318,6 @@ impl Connection {
             }
         }
         taken
-    }
-
-    async fn data<S: AsyncRead + AsyncWrite + Unpin>(
-        &mut self,
-        batch: &mut Batch,
-        mut command: Command,
-        output: &mut Output<'_, S>,
-    ) -> std::io::Result<()> {
-        if let Err(error) = self.check(&command).await {
-            batch.turn.ready(error.into());
-            return Ok(());
-        }
-        let Some(bucket) = command.bucket() else {
-            batch.turn.ready(ReplyError::err("a command without a key").into());
-            return Ok(());
-        };
-        command.draw(&mut || self.caller.port.random());
-        self.caller.port.registry.texts.see(&mut command, || self.caller.router.group_of(bucket));
-        if let Some(rights) = self.caller.login.limits() {
-            command = command.limited(rights);
-        }
-        // Only the leader rings for those who wait.
-        let waits = matches!(&command, Command::Words(words) if words.patience().is_some());
-        let may_observe = self.readonly && !command.is_write() && !waits;
-        let is_observed = may_observe && self.caller.router.observes(bucket);
-        let is_forwarded = may_observe && !is_observed && self.forwards_reads(bucket);
-        let command = command.briefly(self.caller.router.level());
-        let long = match &command {
-            Command::Within { words, .. } => Some(words.clone()),
-            _ => None,
-        };
-        if !is_observed
-            && !is_forwarded
-            && let Some(error) = cluster::elsewhere(&self.caller, bucket).await
-        {
-            batch.turn.ready(error.into());
-            return Ok(());
-        }
-        if let Err(command) = batch.turn.data(&self.caller.router, bucket, command) {
-            Box::pin(self.flush(batch, output)).await?;
-            let taken = batch.turn.data(&self.caller.router, bucket, command);
-            assert!(taken.is_ok(), "an empty turn takes any command");
-        }
-        if is_forwarded {
-            batch.turn.forward();
-        }
-        batch.long.extend(long.map(|words| (batch.pending.len(), words)));
-        Ok(())
-    }
-
-    /// Clients that read from replicas alone come back to one after every MOVED.
-    fn forwards_reads(&self, bucket: Bucket) -> bool {
-        self.readonly && cluster::follows(&self.caller.router, bucket)
-    }
-
-    async fn split<S: AsyncRead + AsyncWrite + Unpin>(
-        &mut self,
-        batch: &mut Batch,
-        split: crate::kv::parse::Split,
-        output: &mut Output<'_, S>,
-    ) -> std::io::Result<()> {
-        // Redis Cluster's clients split by slot themselves.
-        if self.caller.mode() == Mode::Here {
-            batch.turn.ready(ReplyError::cross_slot().into());
-        } else if let Err(split) = batch.turn.split(&self.caller.router, split) {
-            self.flush(batch, output).await?;
-            let taken = batch.turn.split(&self.caller.router, split);
-            assert!(taken.is_ok(), "an empty turn takes any command");
-        }
-        Ok(())
-    }
-
-    /// Refuses what this cluster cannot carry out yet, or not as one command.
-    async fn check(&self, command: &Command) -> Result<(), ReplyError> {
-        let router = &self.caller.router;
-        if !router.has(command).await {
-            let text = "the cluster does not have this command yet: when all nodes run this release, \
-                        `eraftctl upgrade` lets it use what is new";
-            return Err(ReplyError::err(text));
-        }
-        if !command.has_several_keys() {
-            return Ok(());
-        }
-        let buckets = command.buckets();
-        if self.caller.mode() == Mode::Cluster {
-            together::used(&buckets);
-        }
-        match self.caller.mode() {
-            Mode::Here if buckets.iter().any(|bucket| *bucket != buckets[0]) => {
-                Err(ReplyError::cross_slot())
-            }
-            Mode::Cluster if !router.are_together(&buckets) => Err(ReplyError::torn()),
-            _ => Ok(()),
-        }
-    }
-
-    /// The reply to a command of which the next ones depend.
-    async fn ask<S: AsyncRead + AsyncWrite + Unpin>(
-        &mut self,
-        batch: &mut Batch,
-        command: Command,
-        output: &mut Output<'_, S>,
-    ) -> std::io::Result<Reply> {
-        self.flush(batch, output).await?;
-        let reply = self.alone(batch.start, command, output).await?;
-        output.end_if_given_up().await.map(|()| reply)
-    }
-
-    /// The reply to a command that goes alone. Its client may have [given up](Output::end_if_given_up) meanwhile.
-    async fn alone<S: AsyncRead + AsyncWrite + Unpin>(
-        &mut self,
-        start: Instant,
-        command: Command,
-        output: &mut Output<'_, S>,
-    ) -> std::io::Result<Reply> {
-        let mut alone = Batch::new(start, &self.value_size, 1);
-        self.data(&mut alone, command, output).await?;
-        let replies = self.finish(&mut alone.turn, 0, output.given_up()).await;
-        Ok(replies.into_iter().next().unwrap_or(Reply::Nil))
-    }
-
-    /// The replies to a turn, once there is room for them: for `known` bytes at least.
-    async fn finish(
-        &mut self,
-        turn: &mut Turn,
-        known: usize,
-        given_up: impl Future<Output = ()>,
-    ) -> Few<Reply> {
-        if turn.asks_for_values() {
-            let likely = self.caller.port.registry.sizes.likely();
-            self.answers.hold(turn.string_bytes(&self.value_size, likely).max(known)).await;
-        }
-        turn.finish(&self.caller.router, self.caller.mode(), given_up).await
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::caller::Caller;
 use super::memory::Memory;
-use super::{acl, cluster, info, sentinel, settings, shardgroup};
+use super::{acl, cluster, info, keyspace, sentinel, settings, shardgroup};
 use crate::actors::rounds::Round;
 use crate::actors::tallies;
 use crate::kv::acl::Rights;
@@ -93,7 +93,7 @@ pub(super) async fn run(caller: &Caller, command: ServerCommand) -> Reply {
             cluster::of_bucket(caller, bucket, Command::CountKeys { bucket }).await
         }
         ServerCommand::GetKeysInSlot { bucket, count } => {
-            cluster::of_bucket(caller, bucket, Command::KeysInBucket { bucket, count }).await
+            keyspace::of_bucket(caller, bucket, count).await.unwrap_or_else(|error| error)
         }
         ServerCommand::ShardGroupQuery { version: None } => {
             of_view(&|view| words(view.shardgroup_words()))

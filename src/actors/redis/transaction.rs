@@ -30,9 +30,17 @@ pub(super) struct Transaction {
 #[derive(Default)]
 pub(super) struct Executed {
     /// What was queued, to be counted.
-    pub(super) words: Vec<(Resolved, Vec<Bytes>)>,
+    pub(super) queued: Vec<Queued>,
     /// If it has joined a turn.
     pub(super) form: Form,
+}
+
+/// A command between MULTI and EXEC.
+pub(super) struct Queued {
+    pub(super) found: Resolved,
+    /// The one in which it is carried out.
+    pub(super) database: u8,
+    pub(super) words: Vec<Bytes>,
 }
 
 #[derive(Default)]
@@ -41,8 +49,7 @@ struct Queue {
     database: u8,
     commands: Vec<Command>,
     shapes: Vec<Shape>,
-    /// As the client wrote them.
-    words: Vec<(Resolved, Vec<Bytes>)>,
+    queued: Vec<Queued>,
     /// What they take in memory, with the rights that EXEC will add.
     kept_bytes: usize,
     bytes: usize,
@@ -83,9 +90,14 @@ pub(super) struct Exec {
     pub(super) form: Form,
 }
 
-/// How the group's reply to a transaction becomes the client's; none if it is that already.
+/// How the group's reply to a transaction becomes the client's.
 #[derive(Default)]
-pub(super) struct Form(Option<Box<[Shape]>>);
+pub(super) struct Form {
+    /// None if it is that already.
+    shapes: Option<Box<[Shape]>>,
+    /// Its client must not get an error at which it sends the transaction again: its watches are used up.
+    pub(super) is_once: bool,
+}
 
 impl Transaction {
     /// Whether commands are queued.
@@ -128,6 +140,10 @@ impl Transaction {
         self.missed.extend(keys.into_iter().filter(|key| !self.watched.contains_key(key)));
     }
 
+    pub(super) fn is_watching(&self) -> bool {
+        !self.watched.is_empty()
+    }
+
     pub(super) fn unwatch(&mut self) {
         (self.watched, self.missed) = Default::default();
     }
@@ -143,13 +159,11 @@ impl Transaction {
         }
     }
 
-    /// An EXEC that is refused ends the transaction all the same. The words are those of Redis.
+    /// An EXEC that is refused ends the transaction all the same.
     pub(super) fn abort(&mut self, why: &ReplyError) -> ReplyError {
         self.queue = None;
         self.unwatch();
-        let why =
-            if why.code == "ERR" { why.text.clone() } else { format!("{} {}", why.code, why.text) };
-        ReplyError::new("EXECABORT", format!("Transaction discarded because of: {why}"))
+        aborted(why)
     }
 
     /// Queues a command, as far as it has been understood.
@@ -191,7 +205,8 @@ impl Transaction {
         if queue.kept_bytes > KEPT_BYTES_MAX {
             return Err(too_large());
         }
-        queue.words.extend(found.map(|found| (found, words.to_vec())));
+        let database = queue.database;
+        queue.queued.extend(found.map(|found| Queued { found, database, words: words.to_vec() }));
         Ok(parsed)
     }
 
@@ -201,8 +216,8 @@ impl Transaction {
     }
 
     /// What is queued.
-    pub(super) fn queued(&self) -> &[(Resolved, Vec<Bytes>)] {
-        self.queue.as_ref().map_or(&[], |queue| &queue.words)
+    pub(super) fn queued(&self) -> &[Queued] {
+        self.queue.as_ref().map_or(&[], |queue| &queue.queued)
     }
 
     /// EXEC: what is to be carried out, or the answer.
@@ -224,16 +239,26 @@ impl Transaction {
         if level >= SAID_LEVEL {
             queue.take_news_along();
         }
-        let Queue { commands, shapes, words, .. } = queue;
-        self.executed.words = words;
+        let Queue { commands, shapes, queued, .. } = queue;
+        self.executed.queued = queued;
         let is_told = |shape: &Shape| matches!(shape, Shape::Ready(_));
         if commands.is_empty() && watched.is_empty() && shapes.iter().all(is_told) {
             return Err(assembled(shapes, Vec::new(), Vec::new()));
         }
         let is_plain = shapes.iter().all(|shape| matches!(shape, Shape::One));
         let command = Command::Together { watched, commands };
-        Ok(Exec { command, form: Form((!is_plain).then(|| shapes.into())) })
+        Ok(Exec {
+            command,
+            form: Form { shapes: (!is_plain).then(|| shapes.into()), is_once: false },
+        })
     }
+}
+
+/// The words are those of Redis.
+fn aborted(why: &ReplyError) -> ReplyError {
+    let why =
+        if why.code == "ERR" { why.text.clone() } else { format!("{} {}", why.code, why.text) };
+    ReplyError::new("EXECABORT", format!("Transaction discarded because of: {why}"))
 }
 
 fn too_large() -> ReplyError {
@@ -348,12 +373,14 @@ impl Exec {
 impl Form {
     /// What follows when it is done.
     pub(super) fn later(&self) -> impl Iterator<Item = &Later> {
-        self.0.iter().flatten().filter_map(Shape::later)
+        self.shapes.iter().flatten().filter_map(Shape::later)
     }
 
     /// The client's reply, with the replies to what followed.
     pub(super) fn answer(self, reply: Reply, later: Vec<Reply>) -> Reply {
-        match (self.0, reply) {
+        let is_retried = |code: &str| matches!(code, "MOVED" | "ASK" | "TRYAGAIN" | "CLUSTERDOWN");
+        match (self.shapes, reply) {
+            (_, Reply::Error(why)) if self.is_once && is_retried(&why.code) => aborted(&why).into(),
             (Some(shapes), Reply::Array(replies)) => assembled(shapes.into(), replies, later),
             (_, reply) => reply,
         }
@@ -390,6 +417,19 @@ mod tests {
         transaction.miss_watch(keys());
         transaction.watch(keys(), 1);
         assert!(!is_refused(&mut transaction));
+    }
+
+    #[test]
+    fn only_what_is_certainly_not_done_is_called_discarded() {
+        let code = |is_once, error: ReplyError| match (Form { shapes: None, is_once })
+            .answer(error.into(), Vec::new())
+        {
+            Reply::Error(error) => error.code,
+            reply => panic!("{reply:?}"),
+        };
+        assert_eq!(code(true, ReplyError::not_done("busy")), "EXECABORT");
+        assert_eq!(code(true, ReplyError::outcome_unknown("late")), "UNKNOWN");
+        assert_eq!(code(false, ReplyError::not_done("busy")), "TRYAGAIN");
     }
 
     #[test]

@@ -138,7 +138,13 @@ impl Command {
         keys
     }
 
-    /// The buckets of all its keys.
+    /// How many keys it watches, if it is a transaction.
+    #[must_use]
+    pub fn watched(&self) -> usize {
+        if let Self::Together { watched, .. } = self { watched.len() } else { 0 }
+    }
+
+    /// The buckets of all its keys, first those that it watches.
     #[must_use]
     pub fn buckets(&self) -> Vec<Bucket> {
         let mut buckets = Vec::new();

@@ -143,7 +143,7 @@ fn place(cursor: &[u8]) -> Option<u64> {
 }
 
 /// How many keys to look at: no more than a page holds, which a hint may be cut down to.
-pub(super) fn page(count: i64) -> u32 {
+fn page(count: i64) -> u32 {
     let most = u32::try_from(PAGE_KEYS_MAX).unwrap_or(u32::MAX);
     u32::try_from(count.max(0)).map_or(most, |count| count.min(most))
 }

@@ -1,7 +1,6 @@
 //! The commands on the node and the cluster.
 
 use super::arguments::{Answer, integer, is, key, timeout};
-use super::keyspace::page;
 use super::parsed::{Parsed, Resolved, ServerCommand};
 use crate::ids::Bucket;
 use crate::kv::spec::{Name, help};
@@ -135,7 +134,7 @@ fn cluster(name: &str, rest: &[Bytes]) -> Answer<Option<ServerCommand>> {
             let (Some(bucket), 0..) = (slot_of(slot), count) else {
                 return Err(ReplyError::err("Invalid slot or number of keys"));
             };
-            ServerCommand::GetKeysInSlot { bucket, count: page(count) }
+            ServerCommand::GetKeysInSlot { bucket, count: u32::try_from(count).unwrap_or(u32::MAX) }
         }
         ("replicas" | "slaves", [node]) => ServerCommand::ClusterReplicas(node.clone()),
         _ => return Ok(None),

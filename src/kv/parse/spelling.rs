@@ -16,7 +16,6 @@ pub fn parse_at_port(found: Resolved, words: &[Bytes]) -> Answer<Parsed> {
     let spec = found.spec();
     let usual = match spec.name {
         "sort" => Some(with_last_store(words)),
-        "xreadgroup" => with_group_first(words),
         "getkeys" | "getkeysandflags" if words.get(2).is_some_and(|name| is(name, "SORT")) => {
             Some([&words[..2], &with_last_store(&words[2..])].concat())
         }
@@ -46,10 +45,18 @@ fn with_last_store(words: &[Bytes]) -> Vec<Bytes> {
     [head, store, &others, rest].concat()
 }
 
+/// Puts the words of a command into the order in which its keys are sought, by rights and tracking too.
+pub fn put_in_order(found: Resolved, words: &mut Vec<Bytes>) {
+    if found.command.name == "xreadgroup"
+        && let Some(usual) = with_group_first(words)
+    {
+        *words = usual;
+    }
+}
+
 /// The keys of XREADGROUP are sought behind its fourth word, and a group or a consumer may be called `streams`. `None`
 /// if GROUP is its first option already.
-#[must_use]
-pub fn with_group_first(words: &[Bytes]) -> Option<Vec<Bytes>> {
+fn with_group_first(words: &[Bytes]) -> Option<Vec<Bytes>> {
     let mut at = 1;
     while !is(words.get(at)?, "GROUP") {
         let lengths = [("COUNT", 2), ("BLOCK", 2), ("NOACK", 1)];

@@ -6,7 +6,7 @@ use crate::actors::redis::denials::{Context, Denied};
 use crate::actors::redis::{audit, standing};
 use crate::kv::ReplyError;
 use crate::kv::acl::{DEFAULT_USER, Denial};
-use crate::kv::parse::{Resolved, resolve, with_group_first};
+use crate::kv::parse::{Resolved, resolve};
 use crate::kv::spec::{Name, flag};
 use crate::limits::REQUEST_TIMEOUT;
 use bytes::Bytes;
@@ -100,8 +100,7 @@ impl Connection {
             return Err(ReplyError::new("NOAUTH", "Authentication required."));
         }
         let Some(rights) = self.caller.login.limits() else { return Ok(()) };
-        let usual = (found.spec().name == "xreadgroup").then(|| with_group_first(words)).flatten();
-        rights.check(found, usual.as_deref().unwrap_or(words)).map_err(|denial| {
+        rights.check(found, words).map_err(|denial| {
             if self.transaction.is_open() {
                 self.log_denial(&denial, Context::Multi);
             } else {

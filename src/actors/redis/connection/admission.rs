@@ -96,7 +96,7 @@ impl Connection {
 
     fn is_paused(&self, found: Resolved) -> bool {
         let is_write = match found.command.id {
-            Name::Exec => self.transaction.queued().iter().any(|(queued, _)| may_write(*queued)),
+            Name::Exec => self.transaction.queued().iter().any(|it| may_write(it.found)),
             _ => may_write(found),
         };
         // Unlike in Redis a pause of all commands can be ended, also by who has to log in first.

@@ -8,7 +8,7 @@ use crate::actors::redis::{keyspace, sentinel, server};
 use crate::actors::rounds::{self, Round};
 use crate::database::stored;
 use crate::kv::parse::{
-    ConnectionCommand, Parsed, Resolved, ServerCommand, parse_at_port, resolve,
+    ConnectionCommand, Parsed, Resolved, ServerCommand, parse_at_port, put_in_order, resolve,
 };
 use crate::kv::spec::Name;
 use crate::kv::{Command, News, Reply, ReplyError};
@@ -26,14 +26,18 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> std::io::Result<()> {
         cycles::took(requests.len());
+        self.stays_here &= self.transaction.is_watching();
         let mut batch = Batch::new(Instant::now(), &self.value_size, requests.len());
         let mut last = None;
-        for request in requests {
+        for mut request in requests {
             if batch.turn.is_full() {
                 self.flush(&mut batch, output).await?;
             }
+            let resolved = resolve(&request.arguments);
+            if let Ok(found) = resolved {
+                put_in_order(found, &mut request.arguments);
+            }
             let words = &request.arguments;
-            let resolved = resolve(words);
             let found = resolved.as_ref().ok().copied().or_else(|| Resolved::named_by(words));
             last = found;
             let admitted = match resolved {

@@ -16,6 +16,9 @@ use std::io;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
 
+/// Of a large MGET so many values are asked for at a time, and about so many bytes.
+const VALUES_MAX: usize = 1_024;
+const VALUES_BYTES: usize = 1024 * 1024;
 /// How long a bucket that moves is waited for.
 const MOVING_FOR: Duration = Duration::from_secs(10);
 /// Between two looks whether it is there, or a piece is.
@@ -124,7 +127,8 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> io::Result<()> {
         let bucket = words.keys().next().map_or(Bucket(0), |key| bucket_of(key));
-        let mode = if self.forwards_reads(bucket) { Mode::Cluster } else { self.caller.mode() };
+        let is_forwarded = self.forwards_reads(bucket) || self.stays_here;
+        let mode = if is_forwarded { Mode::Cluster } else { self.caller.mode() };
         let began = Instant::now();
         loop {
             let mut fetched = Fetched {
@@ -146,25 +150,32 @@ impl Connection {
         }
     }
 
-    /// Brings the values of an MGET one by one, since together they are too large for an answer.
+    /// Brings the values of an MGET some at a time, since together they are too large for an answer.
     pub(super) async fn tell_values<S: AsyncRead + AsyncWrite + Unpin>(
         &mut self,
-        keys: &[Bytes],
+        mut keys: &[Bytes],
         database: u8,
         version: RespVersion,
         output: &mut Output<'_, S>,
     ) -> io::Result<()> {
         let head = Head { shape: Shape::Array, elements: keys.len() as u64 };
         output.part(Some(head), Vec::new(), version).await?;
-        for key in keys {
-            let arguments = [Bytes::from_static(b"GET"), key.clone()];
-            let value = self.repeat(&arguments, database, output).await?;
-            let value = match value.expect("GET is a matter of keys") {
-                Reply::Error(error) if error == ReplyError::wrong_type() => Reply::Nil,
+        let mut count = 1;
+        while !keys.is_empty() {
+            let (some, rest) = keys.split_at(count.min(keys.len()));
+            let arguments = [&[Bytes::from_static(b"MGET")][..], some].concat();
+            let reply = self.repeat(&arguments, database, output).await?;
+            match reply.expect("MGET is a matter of keys") {
+                reply if reply.is_too_large() && count > 1 => count = 1,
+                Reply::Array(values) => {
+                    let largest = values.iter().map(Reply::bytes).max().unwrap_or(0);
+                    count = (VALUES_BYTES / largest.max(1)).clamp(1, VALUES_MAX.min(2 * count));
+                    keys = rest;
+                    output.part(None, values, version).await?;
+                }
                 Reply::Error(trouble) => return Err(broken_off(&trouble)),
-                value => value,
-            };
-            output.part(None, vec![value], version).await?;
+                _ => return Err(broken_off(&ReplyError::err("malformed values"))),
+            }
         }
         Ok(())
     }

@@ -172,9 +172,9 @@ impl Connection {
 
     fn count_within(&self, pending: &Pending, took: Duration, reply: &Reply) {
         let Reply::Array(replies) = reply else { return };
-        for ((found, words), reply) in pending.within.words.iter().zip(replies) {
+        for (it, reply) in pending.within.queued.iter().zip(replies) {
             let end = if matches!(reply, Reply::Error(_)) { End::Failed } else { End::Done };
-            self.count_one(pending.database, Some(*found), words, took, end);
+            self.count_one(it.database, Some(it.found), &it.words, took, end);
         }
     }
 

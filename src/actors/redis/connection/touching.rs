@@ -37,8 +37,8 @@ impl Connection {
     pub(super) async fn tell_uses(&self, pending: &Pending, reply: &mut Reply) {
         match (pending.found, reply) {
             (_, Reply::Array(replies)) => {
-                for ((found, words), reply) in pending.within.words.iter().zip(replies) {
-                    self.tell_use(pending.database, *found, words, reply).await;
+                for (it, reply) in pending.within.queued.iter().zip(replies) {
+                    self.tell_use(it.database, it.found, &it.words, reply).await;
                 }
             }
             (Some(found), reply) => {

@@ -136,10 +136,9 @@ impl Connection {
         let queued = if found.command.id == Name::Exec { self.transaction.queued() } else { &[] };
         // A CLIENT CACHING among them is carried out too late for that.
         let opts_in = tracking.options.caching == Some(true)
-            && queued.iter().any(|(found, _)| found.spec().name == "caching");
+            && queued.iter().any(|it| it.found.spec().name == "caching");
         if tracking.notes_reads() || opts_in {
-            let all =
-                queued.iter().map(|(found, words)| (*found, &words[..])).chain([(found, words)]);
+            let all = queued.iter().map(|it| (it.found, &it.words[..])).chain([(found, words)]);
             // Of a script without a trace all keys that it declares are noted.
             let reads = all.filter(|(found, _)| {
                 found.spec().flags & (flag::READONLY | flag::NO_MANDATORY_KEYS) != 0

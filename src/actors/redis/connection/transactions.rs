@@ -30,8 +30,7 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> std::io::Result<()> {
         let queued = self.transaction.queued();
-        if let Err(error) = queued.iter().try_for_each(|(found, words)| self.permit(*found, words))
-        {
+        if let Err(error) = queued.iter().try_for_each(|it| self.permit(it.found, &it.words)) {
             self.transaction.discard();
             let text = format!(
                 "ACLs rules changed since MULTI, and the transaction is discarded: {}",
@@ -40,9 +39,13 @@ impl Connection {
             batch.turn.ready(ReplyError::new(error.code, text).into());
             return Ok(());
         }
-        queued.iter().for_each(|(found, _)| self.audit(*found));
+        queued.iter().for_each(|it| self.audit(it.found));
         let database = self.database();
-        match self.transaction.exec(self.caller.router.level()) {
+        let mut exec = self.transaction.exec(self.caller.router.level());
+        if let Ok(exec) = &mut exec {
+            exec.form.is_once = self.stays_here && exec.command.watched() > 0;
+        }
+        match exec {
             Err(reply) => {
                 if matches!(reply, Reply::Array(_)) {
                     self.use_database(database);
@@ -114,6 +117,7 @@ impl Connection {
         batch.turn.ready(match reply {
             Reply::Integer(since) => {
                 self.transaction.watch(keys, since.cast_unsigned());
+                self.stays_here = self.caller.mode() == Mode::Here;
                 Reply::Ok
             }
             Reply::Error(error) if !self.sends_elsewhere(&error) => {

@@ -1,8 +1,9 @@
-//! Goes through the keys of all groups, page by page: SCAN and KEYS.
+//! Goes through the keys of all groups, page by page: SCAN, KEYS and CLUSTER GETKEYSINSLOT.
 
 use super::groups::{no_table, send, speaks_for};
 use crate::actors::redis::caller::Caller;
-use crate::ids::GroupId;
+use crate::actors::redis::cluster;
+use crate::ids::{Bucket, GroupId};
 use crate::kv::scan::{Form, cursor, pattern_in, split};
 use crate::kv::{Command, Reply, ReplyError, ScanPage};
 use crate::shard::{Bounds, LEVEL_NEWEST, Table};
@@ -141,10 +142,39 @@ pub(super) async fn keys(caller: &Caller, pattern: Bytes) -> Result<Reply, Reply
         bytes += keys.iter().map(Reply::bytes).sum::<usize>();
         found.extend(keys);
         if bytes > KEYS_BYTES_MAX {
-            return Err(ReplyError::err("too many keys for one reply; use SCAN").into());
+            return Err(too_many());
         }
     }
     Ok(Reply::Array(found))
+}
+
+/// So many keys that a bucket has of database 0, or all if there are fewer.
+pub(in crate::actors::redis) async fn of_bucket(
+    caller: &Caller,
+    bucket: Bucket,
+    count: u32,
+) -> Result<Reply, Reply> {
+    let (mut found, mut bytes) = (Vec::new(), 0);
+    let mut page =
+        ScanPage { cursor: cursor(bucket, 0), until: bucket.0 + 1, ..from_start(KEYS_PAGE, None) };
+    loop {
+        let reply = cluster::of_bucket(caller, bucket, Command::Scan(page.clone())).await;
+        let (next, mut keys) = opened(caller, Some(reply))?;
+        keys.truncate(count as usize - found.len());
+        bytes += keys.iter().map(Reply::bytes).sum::<usize>();
+        found.extend(keys);
+        if bytes > KEYS_BYTES_MAX {
+            return Err(too_many());
+        }
+        if next == 0 || found.len() == count as usize {
+            return Ok(Reply::Array(found));
+        }
+        page.cursor = next;
+    }
+}
+
+fn too_many() -> Reply {
+    ReplyError::err("too many keys for one reply; use SCAN").into()
 }
 
 pub(super) fn from_start(count: u32, pattern: Option<Bytes>) -> ScanPage {

@@ -1,0 +1,150 @@
+//! Commands on keys: whether they can be carried out from here, and their way into a turn.
+
+use super::{Batch, Connection};
+use crate::actors::redis::output::Output;
+use crate::actors::redis::turn::{Few, Turn};
+use crate::actors::redis::{cluster, together};
+use crate::actors::router::Mode;
+use crate::ids::Bucket;
+use crate::kv::{Command, Reply, ReplyError};
+use std::time::Instant;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+impl Connection {
+    pub(super) async fn data<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        batch: &mut Batch,
+        mut command: Command,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Result<()> {
+        if let Err(error) = self.check(&command).await {
+            batch.turn.ready(error.into());
+            return Ok(());
+        }
+        let Some(bucket) = command.bucket() else {
+            batch.turn.ready(ReplyError::err("a command without a key").into());
+            return Ok(());
+        };
+        command.draw(&mut || self.caller.port.random());
+        self.caller.port.registry.texts.see(&mut command, || self.caller.router.group_of(bucket));
+        if let Some(rights) = self.caller.login.limits() {
+            command = command.limited(rights);
+        }
+        // Only the leader rings for those who wait.
+        let waits = matches!(&command, Command::Words(words) if words.patience().is_some());
+        let may_observe = self.readonly && !command.is_write() && !waits;
+        let is_observed = may_observe && self.caller.router.observes(bucket);
+        let is_forwarded = !is_observed
+            && (may_observe && self.forwards_reads(bucket) || !waits && self.stays_here);
+        let command = command.briefly(self.caller.router.level());
+        let long = match &command {
+            Command::Within { words, .. } => Some(words.clone()),
+            _ => None,
+        };
+        if !is_observed
+            && !is_forwarded
+            && let Some(error) = cluster::elsewhere(&self.caller, bucket).await
+        {
+            batch.turn.ready(error.into());
+            return Ok(());
+        }
+        if let Err(command) = batch.turn.data(&self.caller.router, bucket, command) {
+            Box::pin(self.flush(batch, output)).await?;
+            let taken = batch.turn.data(&self.caller.router, bucket, command);
+            assert!(taken.is_ok(), "an empty turn takes any command");
+        }
+        if is_forwarded {
+            batch.turn.forward();
+        }
+        batch.long.extend(long.map(|words| (batch.pending.len(), words)));
+        Ok(())
+    }
+
+    /// Clients that read from replicas alone come back to one after every MOVED.
+    pub(super) fn forwards_reads(&self, bucket: Bucket) -> bool {
+        self.readonly && cluster::follows(&self.caller.router, bucket)
+    }
+
+    pub(super) async fn split<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        batch: &mut Batch,
+        split: crate::kv::parse::Split,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Result<()> {
+        // Redis Cluster's clients split by slot themselves.
+        if self.caller.mode() == Mode::Here {
+            batch.turn.ready(ReplyError::cross_slot().into());
+        } else if let Err(split) = batch.turn.split(&self.caller.router, split) {
+            self.flush(batch, output).await?;
+            let taken = batch.turn.split(&self.caller.router, split);
+            assert!(taken.is_ok(), "an empty turn takes any command");
+        }
+        Ok(())
+    }
+
+    /// Refuses what this cluster cannot carry out yet, or not as one command.
+    pub(super) async fn check(&self, command: &Command) -> Result<(), ReplyError> {
+        let router = &self.caller.router;
+        if !router.has(command).await {
+            let text = "the cluster does not have this command yet: when all nodes run this release, \
+                        `eraftctl upgrade` lets it use what is new";
+            return Err(ReplyError::err(text));
+        }
+        if !command.has_several_keys() {
+            return Ok(());
+        }
+        let buckets = command.buckets();
+        if self.caller.mode() == Mode::Cluster {
+            together::used(&buckets);
+        }
+        // As in Redis Cluster, keys that are only watched may be of other slots.
+        let (watched, own) = buckets.split_at(command.watched());
+        match self.caller.mode() {
+            Mode::Here if own.iter().any(|bucket| *bucket != own[0]) => {
+                Err(ReplyError::cross_slot())
+            }
+            Mode::Here if watched.is_empty() => Ok(()),
+            _ if router.are_together(&buckets) => Ok(()),
+            _ => Err(ReplyError::torn()),
+        }
+    }
+
+    /// The reply to a command of which the next ones depend.
+    pub(super) async fn ask<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        batch: &mut Batch,
+        command: Command,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Result<Reply> {
+        self.flush(batch, output).await?;
+        let reply = self.alone(batch.start, command, output).await?;
+        output.end_if_given_up().await.map(|()| reply)
+    }
+
+    /// The reply to a command that goes alone. Its client may have [given up](Output::end_if_given_up) meanwhile.
+    pub(super) async fn alone<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        start: Instant,
+        command: Command,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Result<Reply> {
+        let mut alone = Batch::new(start, &self.value_size, 1);
+        self.data(&mut alone, command, output).await?;
+        let replies = self.finish(&mut alone.turn, 0, output.given_up()).await;
+        Ok(replies.into_iter().next().unwrap_or(Reply::Nil))
+    }
+
+    /// The replies to a turn, once there is room for them: for `known` bytes at least.
+    pub(super) async fn finish(
+        &mut self,
+        turn: &mut Turn,
+        known: usize,
+        given_up: impl Future<Output = ()>,
+    ) -> Few<Reply> {
+        if turn.asks_for_values() {
+            let likely = self.caller.port.registry.sizes.likely();
+            self.answers.hold(turn.string_bytes(&self.value_size, likely).max(known)).await;
+        }
+        turn.finish(&self.caller.router, self.caller.mode(), given_up).await
+    }
+}
