@@ -49,7 +49,7 @@ impl Neighbours {
         self.spread_ticks = spread_ticks;
         raft.set_unfit(self.unfit());
         raft.set_append_max(self.health.append_max);
-        if self.health.stuck && raft.is_leader() && self.has_heir(raft) {
+        if self.health.stuck && raft.is_leader() && self.is_needless(raft) {
             raft.step_down();
         }
         let restarted = |health: &Health, node| {
@@ -126,14 +126,15 @@ impl Neighbours {
         unfit
     }
 
-    /// Whether another voter is better off than this one, whose disk is stuck. Disks that share their storage stall
-    /// together: then nobody could be elected, and a leader still answers reads.
-    fn has_heir(&self, raft: &Raft) -> bool {
-        self.health.peers.iter().any(|(node, peer)| {
-            raft.membership().is_voter(*node)
-                && peer.state != PeerState::Lost
-                && (!peer.disk_slow || self.health.stuck_long)
-        })
+    /// Whether the others could elect one of them without this one, whose disk is stuck. Votes need a sync, and disks
+    /// that share their storage stall together. A leader that stays then still answers reads.
+    fn is_needless(&self, raft: &Raft) -> bool {
+        let can_sync = |peer: &PeerHealth| {
+            peer.state != PeerState::Lost && (!peer.disk_slow || self.health.stuck_long)
+        };
+        let vote =
+            |node| Some(node != self.own && self.health.peers.get(&node).is_some_and(can_sync));
+        joint_vote(raft.membership(), vote) == VoteResult::Won
     }
 
     /// Whether this node had better not lead while another voter could.
