@@ -139,6 +139,10 @@ enum Observer {
 }
 
 impl Flight {
+    fn reads_keys(&self) -> bool {
+        self.is_read && matches!(self.work, Work::Keys(_))
+    }
+
     /// It waits for its bucket to be somewhere.
     fn awaits_bucket(&self) -> bool {
         self.redirects > 0 && matches!(self.place, Place::Waiting(_))

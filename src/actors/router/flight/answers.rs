@@ -28,8 +28,10 @@ impl Inner {
                 self.refused(answer.unit, refusal, now);
             }
             Outcome::Unknown => {
-                // A unit of the cluster port has a number if it was on a detour.
-                let may_travel = flight.mode == Mode::Cluster || flight.numbered.is_some();
+                // A write of the cluster port has a number if it was on a detour.
+                let may_travel = flight.mode == Mode::Cluster
+                    || flight.numbered.is_some()
+                    || flight.reads_keys();
                 if may_travel && sessions_cover(&flight.work) {
                     flight.place = Place::Waiting(now);
                 } else {

@@ -20,6 +20,8 @@ const SLOW_MILLIS: u64 = 50;
 const SWEEP_PANICKED: Duration = Duration::from_secs(1);
 /// An observer's read without an answer is put to the leader after this long, milliseconds.
 const OBSERVER_MILLIS: u64 = 500;
+/// A unit is left so long with a node that has lost the lead, milliseconds: mostly its answer is on the way.
+const DEPOSED_MILLIS: u64 = 100;
 /// A sweep that comes so much after the last shows that this process was held up, milliseconds.
 const HELD_UP_MILLIS: u64 = 2_000;
 /// A write is given so much more time for that at most, milliseconds: its group must still remember it.
@@ -108,18 +110,20 @@ impl Inner {
             }
             let is_overdue =
                 |at, patience| now.since(at) > patience + extra_millis(&flight.work, flight.bytes);
+            let has_moved = |at| {
+                let is_other = |leader| Some(leader) != flight.asked;
+                now.since(at) > DEPOSED_MILLIS && self.answerer(flight.target).is_some_and(is_other)
+            };
             match flight.place {
                 Place::Waiting(at) if now >= at || self.has_new_leader(*id) => due.push(*id),
                 Place::Sent(Destination::Peer(node), at) => {
-                    let leader = self.answerer(flight.target);
-                    let moved = leader.is_some_and(|leader| leader != node) && now.since(at) > 100;
                     let late = is_overdue(at, ANSWER_MILLIS)
                         && (is_overdue(at, self.patience.with(node, now))
                             || self.shared.is_mute(node));
                     if late {
                         self.asked_in_vain(*id, None);
                     }
-                    if moved || late {
+                    if late || has_moved(at) {
                         due.push(*id);
                     }
                 }
@@ -129,11 +133,16 @@ impl Inner {
                     }
                     due.push(*id);
                 }
-                // It may have lost its leader, or lag.
-                Place::Sent(Destination::Here(_), at)
-                    if flight.observer == Observer::Asked && now.since(at) > OBSERVER_MILLIS =>
-                {
-                    slow.push(*id);
+                Place::Sent(Destination::Through(_), at) if has_moved(at) => due.push(*id),
+                Place::Sent(Destination::Here(_), at) if flight.observer == Observer::Asked => {
+                    // It may have lost its leader, or lag.
+                    if now.since(at) > OBSERVER_MILLIS {
+                        slow.push(*id);
+                    }
+                }
+                // Who has given up the lead for its disk or its backlog may not get to that read for long.
+                Place::Sent(Destination::Here(_), at) if flight.reads_keys() && has_moved(at) => {
+                    due.push(*id);
                 }
                 Place::Waiting(_)
                 | Place::Sent(Destination::Here(_) | Destination::Through(_), _) => {}

@@ -214,6 +214,31 @@ fn a_read_that_an_observer_here_cannot_answer_is_put_to_the_leader() {
 }
 
 #[test]
+fn a_read_does_not_stay_with_a_replica_here_that_has_lost_the_lead() {
+    actix_rt::System::new().block_on(async {
+        let (router, group, board) = (router(), GroupId(3), Arc::new(Board::default()));
+        assert!(router.routing().is_none(), "it has looked at what is shared");
+        let publish = |role, leader| {
+            board.publish(Lead { group, role, leader: Some(leader), term: crate::ids::Term(1) })
+        };
+        publish(crate::raft::Role::Leader, NodeId(1));
+        router.0.borrow_mut().boards.insert(group, board.clone());
+        let key = Bytes::from_static(b"k");
+        let work = Work::Keys(vec![Ask { command: Command::Get { key }, session: None }]);
+        let read = router.submit([(Target::Group(group), work)], Mode::Here);
+        let (_ticket, write) = submit(&router);
+        // As if both were with the replica.
+        router.0.borrow_mut().outgoing.clear();
+        publish(crate::raft::Role::Follower, NodeId(2));
+        std::thread::sleep(std::time::Duration::from_millis(150));
+        router.0.borrow_mut().sweep();
+        let left = Vec::from_iter(router.0.borrow().flights.iter().map(|(id, it)| (*id, it.asked)));
+        assert_eq!(left, [(write, Some(NodeId(1)))], "without a number it must not be sent again");
+        assert_eq!(read.await[0].outcome, Outcome::NotDone(Refusal::NotLeader(Some(NodeId(2)))));
+    });
+}
+
+#[test]
 fn on_the_cluster_port_a_unit_waits_for_a_leader_and_is_told_where_it_is() {
     actix_rt::System::new().block_on(async {
         let (router, group, own) = (router(), GroupId(3), NodeId(1));
