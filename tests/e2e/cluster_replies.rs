@@ -8,7 +8,7 @@ use crate::helpers::{GROUP, places};
 use crate::nodes::{NODES, Nodes};
 use crate::reply::Reply;
 use crate::resp::{Client, slot};
-use crate::talk::{next, says, until};
+use crate::talk::{eventually, next, says, until};
 
 const SLOTS: usize = 16_384;
 
@@ -195,6 +195,36 @@ fn all_keys_of_a_slot_are_listed() {
     }
 }
 
+/// Of the one group that has keys.
+fn move_lead_from(cluster: &Cluster, leader: u16) {
+    eventually("another node leads", || {
+        cluster.ctl(&["leader", "transfer", "1", &(leader % NODES + 1).to_string()]);
+        cluster.cluster_client(leader).line("GET a").to_string().contains("MOVED")
+    });
+}
+
+#[test]
+fn a_pipeline_and_a_wait_end_where_they_have_begun() {
+    let cluster = Cluster::start_plain(gate::half());
+    let (leader, mut client) = until("the leader takes it", || {
+        let leader = cluster.status().group(1).leader?;
+        let mut client = cluster.cluster_client(leader);
+        client.send(b"SET n 1\r\nXREAD BLOCK 0 STREAMS s $\r\nINCR n\r\n").expect("it reads");
+        (next(&mut client) == "+OK").then_some((leader, client))
+    });
+    let mut other = cluster.client(leader);
+    eventually("it waits", || other.line("INFO clients").text().contains("blocked_clients:1"));
+    move_lead_from(&cluster, leader);
+    says(&mut other, "XADD s 7-1 f v", "7-1");
+    let entries = next(&mut client);
+    assert!(entries.contains("7-1"), "{entries}");
+    assert_eq!(next(&mut client), ":2");
+    eventually("what it sends next is sent on", || {
+        move_lead_from(&cluster, leader);
+        client.line("GET n").to_string().contains("MOVED")
+    });
+}
+
 #[test]
 fn a_client_that_watches_is_not_sent_away_from_its_watches() {
     let cluster = Cluster::start_plain(gate::half());
@@ -206,10 +236,7 @@ fn a_client_that_watches_is_not_sent_away_from_its_watches() {
         replies.iter().all(Reply::is_ok).then_some((leader, clients))
     });
     says(&mut cluster.client(1), "SET a changed", "+OK");
-    until("another node leads", || {
-        cluster.ctl(&["leader", "transfer", "1", &(leader % NODES + 1).to_string()]);
-        cluster.cluster_client(leader).line("GET a").to_string().contains("MOVED").then_some(())
-    });
+    move_lead_from(&cluster, leader);
     says(&mut late, "GET a", "changed");
     for (client, key, expected) in [
         (&mut late, "a", ["+OK", "+QUEUED", "nil", r#""changed""#]),

@@ -24,6 +24,7 @@ use super::values::ValueSize;
 use crate::actors::doors::Guest;
 use crate::actors::rounds::Round;
 use crate::actors::shared::Shared;
+use crate::ids::GroupId;
 use crate::kv::parse::Resolved;
 use crate::kv::spec::{Name, flag};
 use crate::kv::{ReplyError, Words};
@@ -156,10 +157,8 @@ pub(super) struct Connection {
     silence: Silence,
     /// READONLY was sent: reads are answered for all groups that have a replica here.
     readonly: bool,
-    /// It is of the cluster port, and has watched keys since its present commands came: they go to the leaders from
-    /// here. Who followed MOVED would leave its watches behind, and write unguarded: ioredis (`Pipeline.fillResult`)
-    /// and redis-rs (`sync_connection::request`) send a pipeline with MULTI and EXEC again by themselves.
-    stays_here: bool,
+    /// On the cluster port: the groups that have served it since it last had nothing under way and watched nothing.
+    served_by: Few<GroupId>,
     /// CLIENT NO-TOUCH.
     no_touch: bool,
     /// REPLCONF has asked that SYNC brings no keys.
@@ -189,7 +188,7 @@ impl Connection {
             lingers: false,
             silence: Silence::default(),
             readonly: false,
-            stays_here: false,
+            served_by: Few::new(),
             no_touch: false,
             wants_functions: false,
             wants_debugger: false,
@@ -240,6 +239,9 @@ impl Connection {
             }
             if starved {
                 let is_between = inlet.buffer.is_empty() && decoder.held_bytes() == 0;
+                if is_between && !self.transaction.is_watching() {
+                    self.served_by.clear();
+                }
                 if is_last && is_between {
                     return output.finish(true).await;
                 }

@@ -1,9 +1,11 @@
 //! What a connection queues between MULTI and EXEC.
 
+use crate::ids::Bucket;
 use crate::kv::acl::Rights;
 use crate::kv::parse::{ConnectionCommand, Parsed, Resolved, ServerCommand, Split};
 use crate::kv::{Command, News, Reply, ReplyError, SAID_LEVEL};
 use crate::limits;
+use crate::shard::bucket_of;
 use bytes::Bytes;
 use indexmap::IndexMap;
 use std::collections::BTreeSet;
@@ -142,6 +144,11 @@ impl Transaction {
 
     pub(super) fn is_watching(&self) -> bool {
         !self.watched.is_empty()
+    }
+
+    /// Whether it watches a key of this bucket.
+    pub(super) fn watches(&self, bucket: Bucket) -> bool {
+        self.watched.keys().any(|key| bucket_of(key) == bucket)
     }
 
     pub(super) fn unwatch(&mut self) {

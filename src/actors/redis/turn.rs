@@ -15,7 +15,7 @@ use super::cluster;
 use super::values::{ValueSize, strings_of, values_of};
 use crate::actors::rounds::Round;
 use crate::actors::router::{Mode, Recall, Router, Settled, Target, Ticket, trouble_reply};
-use crate::ids::{Bucket, NodeId};
+use crate::ids::{Bucket, GroupId, NodeId};
 use crate::kv::parse::Split;
 use crate::kv::{Command, Reply, ReplyError};
 use crate::limits;
@@ -61,6 +61,8 @@ pub(super) struct Turn {
     last_writes: Few<usize>,
     /// Once it is answered: the places for which [`Turn::may_repeat`] holds.
     repeatable: Vec<usize>,
+    /// Once it is answered, on the cluster port: the groups that have taken their units.
+    served_by: Few<GroupId>,
     ready_bytes: usize,
     /// Strings asked for: they may be large, while elements of collections rarely are.
     strings: usize,
@@ -88,6 +90,7 @@ impl Turn {
             origins: Few::with_capacity(commands),
             last_writes: Few::new(),
             repeatable: Vec::new(),
+            served_by: Few::new(),
             ready_bytes: 0,
             strings: 0,
             values: 0,
@@ -257,6 +260,10 @@ impl Turn {
         self.repeatable.binary_search(&place).is_ok()
     }
 
+    pub(super) fn served_by(&self) -> &[GroupId] {
+        &self.served_by
+    }
+
     /// Sends everything off; the replies, in order. No more commands join it. What is held up is not sent again
     /// once its client has given up.
     pub(super) async fn finish(
@@ -265,11 +272,18 @@ impl Turn {
         mode: Mode,
         given_up: impl Future<Output = ()>,
     ) -> Few<Reply> {
+        let targets = self.units.iter().map(|unit| unit.target);
+        let targets = if mode == Mode::Here { targets.collect() } else { Few::new() };
         let mode = if self.is_forwarded { Mode::Cluster } else { mode };
         let settled = match self.submit(router, mode) {
             Some(ticket) => ticket.until(given_up).await,
             None => Few::new(),
         };
+        for (target, one) in targets.into_iter().zip(&settled) {
+            if let (Target::Group(group), Outcome::Done(_)) = (target, &one.outcome) {
+                self.served_by.push(group);
+            }
+        }
         let mut replies = self.replies(settled, router, mode);
         for reply in &mut replies {
             if let Reply::Redirect(redirect) = *reply {

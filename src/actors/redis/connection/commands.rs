@@ -26,7 +26,6 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> std::io::Result<()> {
         cycles::took(requests.len());
-        self.stays_here &= self.transaction.is_watching();
         let mut batch = Batch::new(Instant::now(), &self.value_size, requests.len());
         let mut last = None;
         for mut request in requests {

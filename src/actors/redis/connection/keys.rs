@@ -34,8 +34,8 @@ impl Connection {
         let waits = matches!(&command, Command::Words(words) if words.patience().is_some());
         let may_observe = self.readonly && !command.is_write() && !waits;
         let is_observed = may_observe && self.caller.router.observes(bucket);
-        let is_forwarded = !is_observed
-            && (may_observe && self.forwards_reads(bucket) || !waits && self.stays_here);
+        let is_forwarded =
+            !is_observed && (may_observe && self.forwards_reads(bucket) || self.stays_here(bucket));
         let command = command.briefly(self.caller.router.level());
         let long = match &command {
             Command::Within { words, .. } => Some(words.clone()),
@@ -63,6 +63,22 @@ impl Connection {
     /// Clients that read from replicas alone come back to one after every MOVED.
     pub(super) fn forwards_reads(&self, bucket: Bucket) -> bool {
         self.readonly && cluster::follows(&self.caller.router, bucket)
+    }
+
+    /// Whether a client of the cluster port has begun something here that it would lose or repeat if it followed
+    /// MOVED, so that its node asks the leader for it. ioredis (`Pipeline.fillResult`) would send MULTI and EXEC where
+    /// it watches nothing, redis-rs (`async_connection/request.rs`) all of a pipeline that is half done, and any
+    /// client the `$` of its XREAD.
+    pub(super) fn stays_here(&self, bucket: Bucket) -> bool {
+        let has_served = |group| self.served_by.contains(&group);
+        !self.served_by.is_empty()
+            && (self.caller.router.group_of(bucket).is_some_and(has_served)
+                || self.transaction.watches(bucket))
+    }
+
+    /// How the group of a bucket is reached by what has been begun.
+    pub(super) fn mode_for(&self, bucket: Bucket) -> Mode {
+        if self.stays_here(bucket) { Mode::Cluster } else { self.caller.mode() }
     }
 
     pub(super) async fn split<S: AsyncRead + AsyncWrite + Unpin>(
@@ -145,6 +161,12 @@ impl Connection {
             let likely = self.caller.port.registry.sizes.likely();
             self.answers.hold(turn.string_bytes(&self.value_size, likely).max(known)).await;
         }
-        turn.finish(&self.caller.router, self.caller.mode(), given_up).await
+        let replies = turn.finish(&self.caller.router, self.caller.mode(), given_up).await;
+        for group in turn.served_by() {
+            if !self.served_by.contains(group) {
+                self.served_by.push(*group);
+            }
+        }
+        replies
     }
 }

@@ -127,8 +127,7 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> io::Result<()> {
         let bucket = words.keys().next().map_or(Bucket(0), |key| bucket_of(key));
-        let is_forwarded = self.forwards_reads(bucket) || self.stays_here;
-        let mode = if is_forwarded { Mode::Cluster } else { self.caller.mode() };
+        let mode = if self.forwards_reads(bucket) { Mode::Cluster } else { self.mode_for(bucket) };
         let began = Instant::now();
         loop {
             let mut fetched = Fetched {

@@ -43,7 +43,7 @@ impl Connection {
         let database = self.database();
         let mut exec = self.transaction.exec(self.caller.router.level());
         if let Ok(exec) = &mut exec {
-            exec.form.is_once = self.stays_here && exec.command.watched() > 0;
+            exec.form.is_once = self.caller.mode() == Mode::Here && exec.command.watched() > 0;
         }
         match exec {
             Err(reply) => {
@@ -117,7 +117,6 @@ impl Connection {
         batch.turn.ready(match reply {
             Reply::Integer(since) => {
                 self.transaction.watch(keys, since.cast_unsigned());
-                self.stays_here = self.caller.mode() == Mode::Here;
                 Reply::Ok
             }
             Reply::Error(error) if !self.sends_elsewhere(&error) => {
