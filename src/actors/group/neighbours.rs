@@ -5,8 +5,8 @@
 //! while the nodes of a majority are, so that whatever happens to them is noticed by somebody.
 //!
 //! A leader whose own disk is slow or nearly full hands its lead to a voter that has everything and whose
-//! disk is not (the core does, see [`Raft::set_unfit`]); one whose disk is stuck steps down, as nobody may
-//! have everything while clients write. As long as a disk is slow or full, no lead is brought back to it.
+//! disk is not (the core does, see [`Raft::set_unfit`]); one whose disk is stuck steps down if the others can
+//! go on, as nobody may have everything while clients write. As long as a disk is slow or full, no lead is brought back to it.
 
 use crate::actors::liveness::{Health, PeerHealth, PeerState};
 use crate::ids::{GroupId, NodeId, Term};
@@ -126,15 +126,17 @@ impl Neighbours {
         unfit
     }
 
-    /// Whether the others could elect one of them without this one, whose disk is stuck. Votes need a sync, and disks
+    /// Whether the others may be able to elect one of them without this one, whose disk is stuck. Votes need a sync, and disks
     /// that share their storage stall together. A leader that stays then still answers reads.
     fn is_needless(&self, raft: &Raft) -> bool {
-        let can_sync = |peer: &PeerHealth| {
-            peer.state != PeerState::Lost && (!peer.disk_slow || self.health.stuck_long)
-        };
-        let vote =
-            |node| Some(node != self.own && self.health.peers.get(&node).is_some_and(can_sync));
-        joint_vote(raft.membership(), vote) == VoteResult::Won
+        let membership = raft.membership();
+        let there = |node| self.health.peers.get(&node).filter(|it| it.state != PeerState::Lost);
+        let is_quick = |node| Some(node != self.own && there(node).is_some_and(|it| !it.disk_slow));
+        // Who is lost only for this node may be reached by the others.
+        let is_any_there =
+            || self.health.peers.keys().any(|it| membership.is_voter(*it) && there(*it).is_some());
+        joint_vote(membership, is_quick) == VoteResult::Won
+            || self.health.stuck_long && is_any_there()
     }
 
     /// Whether this node had better not lead while another voter could.
@@ -436,16 +438,18 @@ mod tests {
 
     #[test]
     fn a_leader_stays_while_all_disks_stall() {
-        let stays = |state, stuck_long| {
+        use PeerState::{Lost, Well};
+        let stays = |[one, other]: [PeerState; 2], stuck_long| {
             let (mut neighbours, mut raft) = leader();
-            let mut health =
-                Health { slow: true, stuck: true, stuck_long, ..(*all_well()).clone() };
-            health.peers.values_mut().for_each(|peer| (peer.disk_slow, peer.state) = (true, state));
+            let peers = health([(LEADER, 1, one), (OTHER, 1, other)]);
+            let mut health = Health { slow: true, stuck: true, stuck_long, ..(*peers).clone() };
+            health.peers.values_mut().for_each(|peer| peer.disk_slow = true);
             neighbours.learn(&mut raft, Arc::new(health), 1);
             raft.is_leader()
         };
-        assert!(stays(PeerState::Well, false) && stays(PeerState::Lost, true));
-        assert!(!stays(PeerState::Well, true), "the others are slow, but they sync");
+        assert!(stays([Well, Well], false) && stays([Lost, Lost], true));
+        assert!(!stays([Well, Well], true), "the others are slow, but they sync");
+        assert!(!stays([Well, Lost], true), "they may reach each other");
     }
 
     #[test]
