@@ -55,9 +55,8 @@ fn a_pipeline_of_scripts_without_an_end_is_over_after_a_few() {
         let script = request(&[b"EVAL", text, b"1", key.as_bytes()]);
         client.send(&script.repeat(SENT)).expect("it listens");
         // What is forwarded then goes to the new leader as well.
-        for leader in ["2", "3", "1"] {
-            cluster.ctl(&["leader", "transfer", "1", leader]);
-        }
+        let transfer = |to| cluster.ctl(&["leader", "transfer", "1", to]).status.success();
+        assert!(["2", "3", "1"].map(transfer).contains(&true));
         let replies =
             Vec::from_iter((0..SENT).map(|_| client.read().expect("a reply").to_string()));
         let count = |part: &str| replies.iter().filter(|reply| reply.contains(part)).count();

@@ -50,7 +50,7 @@ async fn redirect(router: &Router, bucket: Bucket) -> Option<ReplyError> {
 pub(super) async fn elsewhere(caller: &Caller, bucket: Bucket) -> Option<ReplyError> {
     match caller.mode() {
         Mode::Cluster => None,
-        Mode::Here => redirect(&caller.router, bucket).await,
+        Mode::Here | Mode::Onward => redirect(&caller.router, bucket).await,
     }
 }
 

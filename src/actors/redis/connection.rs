@@ -157,7 +157,7 @@ pub(super) struct Connection {
     silence: Silence,
     /// READONLY was sent: reads are answered for all groups that have a replica here.
     readonly: bool,
-    /// On the cluster port: the groups that have served it since it last had nothing under way and watched nothing.
+    /// On the cluster port: the groups that have served it since it last had nothing under way, or whose keys it watches.
     served_by: Few<GroupId>,
     /// CLIENT NO-TOUCH.
     no_touch: bool,
@@ -239,8 +239,8 @@ impl Connection {
             }
             if starved {
                 let is_between = inlet.buffer.is_empty() && decoder.held_bytes() == 0;
-                if is_between && !self.transaction.is_watching() {
-                    self.served_by.clear();
+                if is_between {
+                    self.keep_watched_groups();
                 }
                 if is_last && is_between {
                     return output.finish(true).await;

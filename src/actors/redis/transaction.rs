@@ -142,13 +142,8 @@ impl Transaction {
         self.missed.extend(keys.into_iter().filter(|key| !self.watched.contains_key(key)));
     }
 
-    pub(super) fn is_watching(&self) -> bool {
-        !self.watched.is_empty()
-    }
-
-    /// Whether it watches a key of this bucket.
-    pub(super) fn watches(&self, bucket: Bucket) -> bool {
-        self.watched.keys().any(|key| bucket_of(key) == bucket)
+    pub(super) fn watched_buckets(&self) -> impl Iterator<Item = Bucket> {
+        self.watched.keys().map(|key| bucket_of(key))
     }
 
     pub(super) fn unwatch(&mut self) {

@@ -75,6 +75,10 @@ pub(super) struct Turn {
     is_brief: bool,
     /// It has reads that go to the leader's node, though they have come by the cluster port.
     is_forwarded: bool,
+    /// Its client is not to be sent to another node: see [`Mode::Onward`].
+    pub(super) stays: bool,
+    /// It has reads that are answered here though another node leads: writes beside them were sent away.
+    pub(super) is_of_replica: bool,
     /// That of the router before the first command was given its unit.
     outlook: (u64, usize),
     /// Of a command that waits: what keeps it from being sent again, and the name that the leader expects.
@@ -98,6 +102,8 @@ impl Turn {
             sealed: false,
             is_brief: false,
             is_forwarded: false,
+            stays: false,
+            is_of_replica: false,
             outlook: (0, 0),
             recall: None,
             name: None,
@@ -273,8 +279,13 @@ impl Turn {
         given_up: impl Future<Output = ()>,
     ) -> Few<Reply> {
         let targets = self.units.iter().map(|unit| unit.target);
-        let targets = if mode == Mode::Here { targets.collect() } else { Few::new() };
-        let mode = if self.is_forwarded { Mode::Cluster } else { mode };
+        let targets =
+            if mode == Mode::Here && !self.is_of_replica { targets.collect() } else { Few::new() };
+        let mode = match mode {
+            _ if self.is_forwarded => Mode::Cluster,
+            Mode::Here if self.stays => Mode::Onward,
+            mode => mode,
+        };
         let settled = match self.submit(router, mode) {
             Some(ticket) => ticket.until(given_up).await,
             None => Few::new(),

@@ -34,8 +34,7 @@ impl Connection {
         let waits = matches!(&command, Command::Words(words) if words.patience().is_some());
         let may_observe = self.readonly && !command.is_write() && !waits;
         let is_observed = may_observe && self.caller.router.observes(bucket);
-        let is_forwarded =
-            !is_observed && (may_observe && self.forwards_reads(bucket) || self.stays_here(bucket));
+        let is_forwarded = may_observe && !is_observed && self.forwards_reads(bucket);
         let command = command.briefly(self.caller.router.level());
         let long = match &command {
             Command::Within { words, .. } => Some(words.clone()),
@@ -43,6 +42,7 @@ impl Connection {
         };
         if !is_observed
             && !is_forwarded
+            && !self.stays_here(bucket)
             && let Some(error) = cluster::elsewhere(&self.caller, bucket).await
         {
             batch.turn.ready(error.into());
@@ -56,6 +56,9 @@ impl Connection {
         if is_forwarded {
             batch.turn.forward();
         }
+        // Asked anew: the turn before it may have been served just now.
+        batch.turn.stays |= self.stays_here(bucket);
+        batch.turn.is_of_replica |= is_observed || is_forwarded;
         batch.long.extend(long.map(|words| (batch.pending.len(), words)));
         Ok(())
     }
@@ -71,14 +74,17 @@ impl Connection {
     /// client the `$` of its XREAD.
     pub(super) fn stays_here(&self, bucket: Bucket) -> bool {
         let has_served = |group| self.served_by.contains(&group);
-        !self.served_by.is_empty()
+        self.caller.mode() == Mode::Here
             && (self.caller.router.group_of(bucket).is_some_and(has_served)
-                || self.transaction.watches(bucket))
+                || self.transaction.watched_buckets().any(|watched| watched == bucket))
     }
 
-    /// How the group of a bucket is reached by what has been begun.
-    pub(super) fn mode_for(&self, bucket: Bucket) -> Mode {
-        if self.stays_here(bucket) { Mode::Cluster } else { self.caller.mode() }
+    /// Nothing is under way: all that is left of what it has begun are its watches.
+    pub(super) fn keep_watched_groups(&mut self) {
+        let router = &self.caller.router;
+        self.served_by.retain(|group| {
+            self.transaction.watched_buckets().any(|it| router.group_of(it) == Some(*group))
+        });
     }
 
     pub(super) async fn split<S: AsyncRead + AsyncWrite + Unpin>(

@@ -127,7 +127,8 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> io::Result<()> {
         let bucket = words.keys().next().map_or(Bucket(0), |key| bucket_of(key));
-        let mode = if self.forwards_reads(bucket) { Mode::Cluster } else { self.mode_for(bucket) };
+        let is_forwarded = self.forwards_reads(bucket) || self.stays_here(bucket);
+        let mode = if is_forwarded { Mode::Cluster } else { self.caller.mode() };
         let began = Instant::now();
         loop {
             let mut fetched = Fetched {

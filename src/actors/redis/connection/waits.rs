@@ -75,7 +75,8 @@ impl Connection {
             inlet.queued.answered();
             blocked.get_or_insert_with(|| entry.blocked(&port.registry, &words));
             let command = Command::Words(words.clone());
-            let mode = command.bucket().map_or(self.caller.mode(), |bucket| self.mode_for(bucket));
+            let stays = command.bucket().is_some_and(|bucket| self.stays_here(bucket));
+            let mode = if stays { Mode::Onward } else { self.caller.mode() };
             let mut rest = std::pin::pin!(self.caller.router.wait_for(command, since, left, mode));
             name = Some(rest.sequel());
             let overdue = tokio::time::sleep(Duration::from_millis(left) + OVERDUE);

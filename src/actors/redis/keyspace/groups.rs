@@ -34,7 +34,7 @@ pub(super) fn groups(caller: &Caller) -> Result<Vec<GroupId>, Reply> {
     let all = routing.table().data_groups().map(|(group, _)| group);
     Ok(match caller.mode() {
         Mode::Cluster => all_groups(caller, routing.table()),
-        Mode::Here => all.filter(|group| speaks_for(caller, *group)).collect(),
+        Mode::Here | Mode::Onward => all.filter(|group| speaks_for(caller, *group)).collect(),
     })
 }
 
@@ -42,7 +42,9 @@ pub(super) fn groups(caller: &Caller) -> Result<Vec<GroupId>, Reply> {
 pub(super) fn speaks_for(caller: &Caller, group: GroupId) -> bool {
     match caller.mode() {
         Mode::Cluster => true,
-        Mode::Here => caller.router.leader(group) == Some(caller.router.shared().node),
+        Mode::Here | Mode::Onward => {
+            caller.router.leader(group) == Some(caller.router.shared().node)
+        }
     }
 }
 

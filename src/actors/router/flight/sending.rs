@@ -34,10 +34,13 @@ impl Inner {
 
     /// Puts a unit into the outgoing batch of the leader's node, or lets it wait.
     pub(super) fn send(&mut self, id: UnitId, now: MonoMillis) {
-        let Some(flight) = self.flights.get_mut(&id) else { return };
+        let Some(flight) = self.flights.get(&id) else { return };
         // A copy may have been carried out. Sent elsewhere, its client would do it again under no number.
-        if flight.open > 0 && flight.numbered.is_some() {
-            flight.mode = Mode::Cluster;
+        let has_copies = flight.open > 0 && flight.numbered.is_some();
+        let is_led_elsewhere =
+            || self.answerer(flight.target).is_some_and(|leader| leader != self.shared.node);
+        if has_copies || flight.mode == Mode::Onward && is_led_elsewhere() {
+            self.flights.get_mut(&id).expect("just seen").mode = Mode::Cluster;
         }
         let flight = &self.flights[&id];
         if matches!(&flight.sink, Sink::Asker(promise) if promise.is_recalled()) {
@@ -66,14 +69,17 @@ impl Inner {
                 Some(Destination::Here(group))
             }
             _ if way.is_some() => way.map(Destination::Through),
-            (Mode::Here, _) => None,
+            (Mode::Here | Mode::Onward, _) => None,
             (Mode::Cluster, Some(leader)) => Some(Destination::Peer(leader)),
             (Mode::Cluster, None) => None,
         });
         let (Some(group), Some(destination)) = (group, destination) else {
             let leader = group.and_then(|group| self.leader(group));
-            if mode == Mode::Here && (leader.is_some() || flight.has_waited(LEADERLESS_MILLIS, now))
-            {
+            let is_over = leader.is_some() && mode == Mode::Here
+                || leader.is_none()
+                    && mode != Mode::Cluster
+                    && flight.has_waited(LEADERLESS_MILLIS, now);
+            if is_over {
                 self.settle(id, not_done(flight, Refusal::NotLeader(leader)));
             } else {
                 self.pause(id, Refusal::NotLeader(None), now);

@@ -20,7 +20,7 @@ const SLOW_MILLIS: u64 = 50;
 const SWEEP_PANICKED: Duration = Duration::from_secs(1);
 /// An observer's read without an answer is put to the leader after this long, milliseconds.
 const OBSERVER_MILLIS: u64 = 500;
-/// A unit is left so long with a node that has lost the lead, milliseconds: mostly its answer is on the way.
+/// A unit follows a new leader so long after it was sent at the earliest, milliseconds: its answer may be on the way.
 const DEPOSED_MILLIS: u64 = 100;
 /// A sweep that comes so much after the last shows that this process was held up, milliseconds.
 const HELD_UP_MILLIS: u64 = 2_000;

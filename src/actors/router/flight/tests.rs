@@ -273,7 +273,21 @@ fn on_the_cluster_port_a_unit_waits_for_a_leader_and_is_told_where_it_is() {
         router.answered(vec![Answer { unit, outcome: not_done(Some(NodeId(3))) }]);
         assert_eq!(ticket.await[0].outcome, not_done(Some(NodeId(3))));
 
+        let onward = || {
+            let work = Work::Keys(vec![append(&Bytes::from_static(b"v"))]);
+            let ticket = router.submit([(Target::Group(group), work)], Mode::Onward);
+            (ticket, UnitId(router.0.borrow().last_unit))
+        };
+        let (_ticket, unit) = onward();
+        led_by(Some(NodeId(3)));
+        router.answered(vec![Answer { unit, outcome: not_done(Some(NodeId(3))) }]);
+        assert!(matches!(place(unit), Place::Sent(Destination::Peer(NodeId(3)), _)));
         led_by(None);
+        let (ticket, unit) = onward();
+        let now = router.shared().mono();
+        router.0.borrow_mut().send(unit, MonoMillis(now.0 + LEADERLESS_MILLIS));
+        assert_eq!(ticket.await[0].outcome, not_done(None), "this node may be cut off");
+
         let (_ticket, unit) = submit();
         forward(&router, unit);
         led_by(Some(NodeId(2)));
