@@ -169,7 +169,7 @@ fn the_use_of_a_key_is_known_at_every_node() {
     says(&mut user, "SELECT 1", "+OK");
     user.line(&many);
     assert!(frequency() < 20, "that is another key");
-    for line in ["MULTI", "SELECT 0", many.as_str(), "EXEC"] {
+    for line in ["MULTI", "SELECT 0", many.as_str(), "SELECT 1", "EXEC"] {
         user.line(line);
     }
     assert!(frequency() > 20);
