@@ -6,7 +6,8 @@
 //!
 //! A leader whose own disk is slow or nearly full hands its lead to a voter that has everything and whose
 //! disk is not (the core does, see [`Raft::set_unfit`]); one whose disk is stuck steps down if the others can
-//! go on, as nobody may have everything while clients write. As long as a disk is slow or full, no lead is brought back to it.
+//! go on, as nobody may have everything while clients write. As long as a disk is slow or full, no lead is
+//! brought back to it.
 
 use crate::actors::liveness::{Health, PeerHealth, PeerState};
 use crate::ids::{GroupId, NodeId, Term};
@@ -126,8 +127,8 @@ impl Neighbours {
         unfit
     }
 
-    /// Whether the others may be able to elect one of them without this one, whose disk is stuck. Votes need a sync, and disks
-    /// that share their storage stall together. A leader that stays then still answers reads.
+    /// Whether the others may be able to elect one of them without this one, whose disk is stuck. Votes need a sync,
+    /// and disks that share their storage stall together. A leader that stays then still answers reads.
     fn is_needless(&self, raft: &Raft) -> bool {
         let membership = raft.membership();
         let there = |node| self.health.peers.get(&node).filter(|it| it.state != PeerState::Lost);

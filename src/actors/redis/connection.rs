@@ -157,7 +157,8 @@ pub(super) struct Connection {
     silence: Silence,
     /// READONLY was sent: reads are answered for all groups that have a replica here.
     readonly: bool,
-    /// On the cluster port: the groups that have served it since it last had nothing under way, or whose keys it watches.
+    /// On the cluster port: the groups that have served it since it last had nothing under way, or whose keys
+    /// it watches.
     served_by: Few<GroupId>,
     /// CLIENT NO-TOUCH.
     no_touch: bool,
