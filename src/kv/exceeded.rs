@@ -27,6 +27,7 @@ pub(super) fn is_one(code: &str, text: &str, level: u32) -> bool {
             && (is_among(&[SWAP, FLUSH, KEY]) || matches!(code, "CROSSSLOT" | "OOM"))
 }
 
+// Of commands that are not begun. Routers take these for certain, so a session must keep each (`apply_once`).
 pub(super) const RUNAWAYS: &str = "scripts just before this one had to be ended";
 pub(super) const BATCH_TIME: &str =
     "the commands sent together take too long, send fewer at a time";

@@ -2,7 +2,8 @@
 //!
 //! The *plain* port speaks for the whole cluster: commands go to wherever their bucket is led, and are
 //! retried through changes of leader. The *cluster* port serves the buckets led here and redirects
-//! otherwise, as Redis Cluster's clients expect.
+//! otherwise, as Redis Cluster's clients expect, unless they would lose by it what they have begun
+//! (`stays_here` in `connection/keys.rs`).
 
 mod about;
 mod acl;

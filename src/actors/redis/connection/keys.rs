@@ -1,4 +1,8 @@
 //! Commands on keys: whether they can be carried out from here, and their way into a turn.
+//!
+//! They come from `commands`, leave by `turn` for the router, and are answered in `replies`. On the cluster port a
+//! command must not be carried out behind one on its group that was sent away: so a client stays only for groups that
+//! have served it, and for keys that it watches.
 
 use super::{Batch, Connection};
 use crate::actors::redis::output::Output;
