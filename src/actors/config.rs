@@ -75,7 +75,7 @@ pub async fn table(router: &Router, which: &ConfigQuery) -> Result<Table, String
 }
 
 async fn ask(router: &Router, work: Work) -> Result<ConfigReply, String> {
-    let mut settled = router.submit([(Target::Group(GroupId::CONFIG), work)], Mode::Cluster).await;
+    let mut settled = router.submit([(Target::Group(GroupId::CONFIG), work)], Mode::Anywhere).await;
     match settled.pop().map(|one| one.outcome) {
         Some(Outcome::Done(mut replies)) => match replies.pop() {
             Some(Reply::Error(error)) => Err(error.to_string()),

@@ -13,7 +13,7 @@ use crate::net::seldom::Seldom;
 pub(super) async fn ask(router: &Router, source: GroupId, question: MoveAsk) -> Option<MoveAnswer> {
     let (mut errand, mut word) = Errand::new(question);
     loop {
-        let replies = submit(router, source, work(word), Mode::Cluster).await?;
+        let replies = submit(router, source, work(word), Mode::Anywhere).await?;
         match errand.heard(replies.first()?) {
             Heard::Say(next) => word = next,
             Heard::Answer(answer) => return Some(answer),

@@ -345,7 +345,7 @@ async fn compare(router: &Router, group: GroupId, name: u64) -> AdminResponse {
         ));
     }
     let work = Work::Keys(vec![Ask { command, session: None }]);
-    match &router.submit([(Target::Group(group), work)], Mode::Cluster).await[..] {
+    match &router.submit([(Target::Group(group), work)], Mode::Anywhere).await[..] {
         [Settled { outcome: Outcome::Done(replies), .. }] => match replies.first() {
             Some(Reply::Error(error)) => AdminResponse::Failed(format!("{group}: {}", error.text)),
             _ => AdminResponse::Started,
@@ -355,6 +355,6 @@ async fn compare(router: &Router, group: GroupId, name: u64) -> AdminResponse {
 }
 
 async fn submit(router: &Router, units: Vec<(Target, Work)>) -> AdminResponse {
-    let settled = router.submit(units, Mode::Cluster).await;
+    let settled = router.submit(units, Mode::Anywhere).await;
     AdminResponse::Executed(settled.into_iter().map(|one| one.outcome).collect())
 }

@@ -135,7 +135,7 @@ fn fit(outcomes: &mut [Outcome]) {
 }
 
 async fn submit(router: &Router, units: Vec<(Target, Work)>, recall: &Recall) -> Vec<Outcome> {
-    let mut ticket = router.submit(units, Mode::Cluster);
+    let mut ticket = router.submit(units, Mode::Anywhere);
     ticket.heed(recall.clone());
     let settled = loop {
         let all = tokio::time::timeout(PATIENCE, &mut ticket).await;

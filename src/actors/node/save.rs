@@ -81,7 +81,7 @@ async fn ask(
 ) -> Result<Vec<Reply>, String> {
     let (groups, works): (Vec<_>, Vec<_>) = asked.unzip();
     let units = groups.iter().map(|group| Target::Group(*group)).zip(works);
-    let settled = router.submit(units, Mode::Cluster).await;
+    let settled = router.submit(units, Mode::Anywhere).await;
     let replies = groups.iter().zip(settled).map(|(group, settled)| match settled.outcome {
         Outcome::Done(mut replies) if replies.len() == 1 => Ok(replies.remove(0)),
         _ => Err(format!("{group} does not answer: see `eraftctl status`")),

@@ -43,6 +43,10 @@ impl Caller {
         is_known && self.login.is_in() && self.login.limits().is_none_or(Rights::sees_all)
     }
 
+    pub(super) fn is_on_cluster_port(&self) -> bool {
+        self.port.kind.is_cluster()
+    }
+
     /// How far its commands travel.
     pub(super) fn mode(&self) -> Mode {
         self.port.kind.mode()

@@ -48,10 +48,7 @@ async fn redirect(router: &Router, bucket: Bucket) -> Option<ReplyError> {
 
 /// Where to ask for this bucket, if not at the port to which the caller has come.
 pub(super) async fn elsewhere(caller: &Caller, bucket: Bucket) -> Option<ReplyError> {
-    match caller.mode() {
-        Mode::Cluster => None,
-        Mode::Here | Mode::Onward => redirect(&caller.router, bucket).await,
-    }
+    if caller.is_on_cluster_port() { redirect(&caller.router, bucket).await } else { None }
 }
 
 /// Whether CLUSTER SLOTS may name this node as a replica of the bucket: it has one of any group of its leader.
@@ -203,12 +200,12 @@ pub(super) fn replicas(view: &ClusterView, id: &[u8]) -> Reply {
 }
 
 /// CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT.
-pub(super) async fn of_bucket(caller: &Caller, bucket: Bucket, command: Command) -> Reply {
+pub(super) async fn ask_about(caller: &Caller, bucket: Bucket, command: Command) -> Reply {
     if let Some(error) = elsewhere(caller, bucket).await {
         return error.into();
     }
     let work = Work::Keys(vec![Ask { command, session: None }]);
-    let ticket = caller.router.submit([(Target::Bucket(bucket), work)], Mode::Cluster);
+    let ticket = caller.router.submit([(Target::Bucket(bucket), work)], Mode::Anywhere);
     match ticket.await.pop() {
         Some(settled) => match settled.outcome {
             Outcome::Done(mut replies) => replies.pop().unwrap_or(Reply::Nil),

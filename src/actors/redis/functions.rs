@@ -11,7 +11,7 @@ pub(super) async fn run(caller: &Caller, mut command: FunctionCommand) -> Reply 
         return ask(caller, command).await;
     }
     // Clients of a Redis Cluster send a change to every master, and expect each to accept it.
-    let is_repeated = caller.mode() == Mode::Here;
+    let is_repeated = caller.is_on_cluster_port();
     if let FunctionCommand::Load(_, policy) | FunctionCommand::Restore(_, policy) = &mut command
         && is_repeated
         && *policy == Policy::Append
@@ -43,6 +43,6 @@ pub(super) async fn dump_file(caller: &Caller) -> Reply {
 async fn ask(caller: &Caller, command: FunctionCommand) -> Reply {
     let target = Target::Bucket(command.bucket());
     let work = Work::Keys(vec![Ask { command: command.into(), session: None }]);
-    let mut settled = caller.router.submit([(target, work)], Mode::Cluster).await;
+    let mut settled = caller.router.submit([(target, work)], Mode::Anywhere).await;
     settled.pop().and_then(|one| one.into_replies(1).pop()).unwrap_or(Reply::Nil)
 }

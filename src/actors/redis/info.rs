@@ -67,7 +67,7 @@ fn latencies(caller: &Caller, out: &mut Lines) {
 
 fn cluster(caller: &Caller, out: &mut Lines) {
     let reports = &caller.router.shared().moving.reports;
-    out.add("cluster_enabled", u8::from(caller.port.kind.is_cluster()));
+    out.add("cluster_enabled", u8::from(caller.is_on_cluster_port()));
     // Of the moves that are driven from this node.
     let (moves, waiting, rate) = reports.sum();
     out.add("moves", moves);

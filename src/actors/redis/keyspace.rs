@@ -14,7 +14,7 @@ use crate::kv::{ClusterWide, Command, Reply, ScanPage, ScriptCommand};
 use crate::shard::Bounds;
 pub(super) use groups::sizes;
 use groups::{all_groups, ask, no_table};
-pub(super) use pages::{first, of_bucket};
+pub(super) use pages::{first, in_bucket};
 use pages::{keys, known_form, step};
 use std::collections::BTreeSet;
 

@@ -14,7 +14,7 @@ pub(crate) enum PortKind {
 impl PortKind {
     pub(super) fn mode(self) -> Mode {
         match self {
-            Self::Plain => Mode::Cluster,
+            Self::Plain => Mode::Anywhere,
             Self::Cluster => Mode::Here,
         }
     }

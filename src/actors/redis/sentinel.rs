@@ -19,7 +19,7 @@ use std::sync::atomic::Ordering::Relaxed;
 const FLAGS_PLACE: usize = 4;
 
 pub(super) fn run(caller: &Caller, command: &SentinelCommand) -> Result<Reply, ReplyError> {
-    if caller.port.kind.is_cluster() {
+    if caller.is_on_cluster_port() {
         return Err(ReplyError::err("SENTINEL is answered on the plain port"));
     }
     caller.port.is_sentinel.store(true, Relaxed);
@@ -72,7 +72,7 @@ pub(super) fn run(caller: &Caller, command: &SentinelCommand) -> Result<Reply, R
 /// nil (Predis); after a closed connection all ask the next node.
 pub(super) fn hangs_up(caller: &Caller, command: &SentinelCommand) -> bool {
     matches!(command, SentinelCommand::GetMasterAddr(_) | SentinelCommand::Replicas(_))
-        && !caller.port.kind.is_cluster()
+        && !caller.is_on_cluster_port()
         && !serves(&caller.router.shared())
 }
 

@@ -90,10 +90,10 @@ pub(super) async fn run(caller: &Caller, command: ServerCommand) -> Reply {
         ServerCommand::ClusterReplicas(id) => of_view(&|view| cluster::replicas(view, &id)),
         ServerCommand::ClusterLinks => Reply::Array(Vec::new()),
         ServerCommand::CountKeysInSlot(bucket) => {
-            cluster::of_bucket(caller, bucket, Command::CountKeys { bucket }).await
+            cluster::ask_about(caller, bucket, Command::CountKeys { bucket }).await
         }
         ServerCommand::GetKeysInSlot { bucket, count } => {
-            keyspace::of_bucket(caller, bucket, count).await.unwrap_or_else(|error| error)
+            keyspace::in_bucket(caller, bucket, count).await.unwrap_or_else(|error| error)
         }
         ServerCommand::ShardGroupQuery { version: None } => {
             of_view(&|view| words(view.shardgroup_words()))

@@ -92,7 +92,7 @@ async fn spread(caller: &Caller) -> Result<(), String> {
 
 /// The settings that CONFIG SET takes only as they are.
 fn immutable(caller: &Caller) -> Vec<(&'static str, String)> {
-    let (is_cluster, local) = (caller.port.kind.is_cluster(), caller.entry.local);
+    let (is_cluster, local) = (caller.is_on_cluster_port(), caller.entry.local);
     let port =
         |with_tls| if caller.port.settings.tls.is_some() == with_tls { local.port() } else { 0 };
     let mut all = vec![

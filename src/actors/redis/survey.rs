@@ -131,7 +131,7 @@ async fn ask(caller: &Caller, questions: BTreeMap<GroupId, Vec<Command>>) -> Opt
         let asks = commands.into_iter().map(|command| Ask { command, session: None });
         (Target::Group(group), Work::Keys(asks.collect()))
     });
-    let settled = caller.router.submit(Vec::from_iter(units), Mode::Cluster).await;
+    let settled = caller.router.submit(Vec::from_iter(units), Mode::Anywhere).await;
     let replies = settled.into_iter().map(|one| match one.outcome {
         Outcome::Done(replies) => Some(replies),
         _ => None,

@@ -22,6 +22,8 @@ pub(super) struct Transaction {
     queue: Option<Queue>,
     /// Keys, and from which moment on their changes count.
     watched: IndexMap<Bytes, u64>,
+    /// Those of the watched keys.
+    buckets: BTreeSet<Bucket>,
     /// Keys whose WATCH has failed.
     missed: BTreeSet<Bytes>,
     /// From EXEC until it is taken along with that command.
@@ -98,7 +100,7 @@ pub(super) struct Form {
     /// None if it is that already.
     shapes: Option<Box<[Shape]>>,
     /// Its client must not get an error at which it sends the transaction again: its watches are used up.
-    pub(super) is_once: bool,
+    is_once: bool,
 }
 
 impl Transaction {
@@ -132,6 +134,7 @@ impl Transaction {
     pub(super) fn watch(&mut self, keys: Vec<Bytes>, since: u64) {
         for key in keys {
             self.missed.remove(&key);
+            self.buckets.insert(bucket_of(&key));
             // Watched again, it still counts from the first time on.
             self.watched.entry(key).or_insert(since);
         }
@@ -142,12 +145,12 @@ impl Transaction {
         self.missed.extend(keys.into_iter().filter(|key| !self.watched.contains_key(key)));
     }
 
-    pub(super) fn watched_buckets(&self) -> impl Iterator<Item = Bucket> {
-        self.watched.keys().map(|key| bucket_of(key))
+    pub(super) fn watched_buckets(&self) -> &BTreeSet<Bucket> {
+        &self.buckets
     }
 
     pub(super) fn unwatch(&mut self) {
-        (self.watched, self.missed) = Default::default();
+        (self.watched, self.buckets, self.missed) = Default::default();
     }
 
     /// DISCARD.
@@ -223,17 +226,18 @@ impl Transaction {
     }
 
     /// EXEC: what is to be carried out, or the answer.
-    pub(super) fn exec(&mut self, level: u32) -> Result<Exec, Reply> {
+    pub(super) fn exec(&mut self, level: u32, is_on_cluster_port: bool) -> Result<Exec, Reply> {
         let Some(mut queue) = self.queue.take() else {
             return Err(ReplyError::err("EXEC without MULTI").into());
         };
         let watched = Vec::from_iter(std::mem::take(&mut self.watched));
-        let missed = std::mem::take(&mut self.missed);
+        let has_missed = !self.missed.is_empty();
+        self.unwatch();
         if queue.has_failed {
             let text = "Transaction discarded because of previous errors.";
             return Err(ReplyError::new("EXECABORT", text).into());
         }
-        if !missed.is_empty() {
+        if has_missed {
             // Not nil: the connection may have gone to somebody who watches nothing, and looks for no nil.
             let text = "Transaction discarded because a WATCH before it has failed.";
             return Err(ReplyError::new("EXECABORT", text).into());
@@ -248,11 +252,9 @@ impl Transaction {
             return Err(assembled(shapes, Vec::new(), Vec::new()));
         }
         let is_plain = shapes.iter().all(|shape| matches!(shape, Shape::One));
-        let command = Command::Together { watched, commands };
-        Ok(Exec {
-            command,
-            form: Form { shapes: (!is_plain).then(|| shapes.into()), is_once: false },
-        })
+        let is_once = is_on_cluster_port && !watched.is_empty();
+        let form = Form { shapes: (!is_plain).then(|| shapes.into()), is_once };
+        Ok(Exec { command: Command::Together { watched, commands }, form })
     }
 }
 
@@ -412,7 +414,7 @@ mod tests {
         let (mut transaction, keys) = (Transaction::default(), || vec![Bytes::from("k")]);
         let is_refused = |transaction: &mut Transaction| {
             transaction.begin(0);
-            matches!(transaction.exec(SAID_LEVEL), Err(Reply::Error(_)))
+            matches!(transaction.exec(SAID_LEVEL, false), Err(Reply::Error(_)))
         };
         transaction.miss_watch(keys());
         assert!(is_refused(&mut transaction) && !is_refused(&mut transaction));

@@ -282,7 +282,7 @@ impl Turn {
         let targets =
             if mode == Mode::Here && !self.is_of_replica { targets.collect() } else { Few::new() };
         let mode = match mode {
-            _ if self.is_forwarded => Mode::Cluster,
+            _ if self.is_forwarded => Mode::Anywhere,
             Mode::Here if self.stays => Mode::Onward,
             mode => mode,
         };

@@ -54,7 +54,7 @@ pub fn worker_of(unit: UnitId) -> u16 {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Mode {
     /// To wherever the leader is, and again until the deadline (the plain port).
-    Cluster,
+    Anywhere,
     /// To this node's own replica. While that knows no leader it waits, or takes a detour; once another node
     /// leads, its client is told to go there (the cluster port).
     Here,
@@ -164,7 +164,7 @@ impl Flight {
     /// The observer that was asked does not answer: wherever the read came in, the leader does.
     fn give_up_observer(&mut self) {
         if self.observer == Observer::Asked {
-            (self.observer, self.mode) = (Observer::GaveUp, Mode::Cluster);
+            (self.observer, self.mode) = (Observer::GaveUp, Mode::Anywhere);
         }
     }
 }

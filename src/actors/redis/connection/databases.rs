@@ -1,7 +1,6 @@
 //! The database that a connection has selected: what it asks for is put there.
 
 use super::Connection;
-use crate::actors::router::Mode;
 use crate::database::stored;
 use crate::kv::parse::{ConnectionCommand, Parsed, across, chosen};
 use crate::kv::{ClusterWide, Command, Reply, ReplyError};
@@ -18,10 +17,10 @@ impl Connection {
     /// Makes what was asked for one on the keys of a database.
     pub(super) fn place(&self, parsed: Parsed, database: u8) -> Result<Parsed, ReplyError> {
         Ok(match parsed {
-            Parsed::Across(Command::Move { .. }, _) if self.caller.mode() == Mode::Here => {
+            Parsed::Across(Command::Move { .. }, _) if self.caller.is_on_cluster_port() => {
                 return Err(ReplyError::err("MOVE is not allowed in cluster mode"));
             }
-            Parsed::Across(_, other) if other != 0 && self.caller.mode() == Mode::Here => {
+            Parsed::Across(_, other) if other != 0 && self.caller.is_on_cluster_port() => {
                 let text = "Copying to another database is not allowed in cluster mode";
                 return Err(ReplyError::err(text));
             }
@@ -30,7 +29,7 @@ impl Connection {
                 Parsed::Data(across(command, database, other)?)
             }
             Parsed::Data(Command::Whole { what: ClusterWide::Swap(..), .. })
-                if self.caller.mode() == Mode::Here =>
+                if self.caller.is_on_cluster_port() =>
             {
                 return Err(ReplyError::err("SWAPDB is not allowed in cluster mode"));
             }
@@ -77,7 +76,7 @@ impl Connection {
 
     /// The database of this number, if it can be selected here.
     pub(super) fn selectable(&self, number: i32) -> Result<u8, ReplyError> {
-        if number != 0 && self.caller.mode() == Mode::Here {
+        if number != 0 && self.caller.is_on_cluster_port() {
             return Err(ReplyError::err("SELECT is not allowed in cluster mode"));
         }
         let database = chosen(number)?;

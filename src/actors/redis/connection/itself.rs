@@ -3,7 +3,6 @@
 use super::Connection;
 use crate::actors::redis::functions;
 use crate::actors::redis::transaction::Transaction;
-use crate::actors::router::Mode;
 use crate::kv::parse::{
     ClientCommand, ClientFilter, ConnectionCommand, Hello, Kill, KillFilter, ReplyMode,
 };
@@ -108,7 +107,7 @@ impl Connection {
         }
         let text = |text: &str| Reply::text(text);
         let version = if self.caller.version == RespVersion::Resp3 { 3 } else { 2 };
-        let mode = if self.caller.mode() == Mode::Here { "cluster" } else { "standalone" };
+        let mode = if self.caller.is_on_cluster_port() { "cluster" } else { "standalone" };
         Reply::Map(vec![
             (text("server"), text("redis")),
             (text("version"), text(crate::kv::REDIS_VERSION)),

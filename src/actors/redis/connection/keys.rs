@@ -8,7 +8,6 @@ use super::{Batch, Connection};
 use crate::actors::redis::output::Output;
 use crate::actors::redis::turn::{Few, Turn};
 use crate::actors::redis::{cluster, together};
-use crate::actors::router::Mode;
 use crate::ids::Bucket;
 use crate::kv::{Command, Reply, ReplyError};
 use std::time::Instant;
@@ -44,9 +43,10 @@ impl Connection {
             Command::Within { words, .. } => Some(words.clone()),
             _ => None,
         };
+        let mut stays = self.stays_here(bucket);
         if !is_observed
             && !is_forwarded
-            && !self.stays_here(bucket)
+            && !stays
             && let Some(error) = cluster::elsewhere(&self.caller, bucket).await
         {
             batch.turn.ready(error.into());
@@ -54,14 +54,15 @@ impl Connection {
         }
         if let Err(command) = batch.turn.data(&self.caller.router, bucket, command) {
             Box::pin(self.flush(batch, output)).await?;
+            // The turn before it may have been served just now.
+            stays = self.stays_here(bucket);
             let taken = batch.turn.data(&self.caller.router, bucket, command);
             assert!(taken.is_ok(), "an empty turn takes any command");
         }
         if is_forwarded {
             batch.turn.forward();
         }
-        // Asked anew: the turn before it may have been served just now.
-        batch.turn.stays |= self.stays_here(bucket);
+        batch.turn.stays |= stays;
         batch.turn.is_of_replica |= is_observed || is_forwarded;
         batch.long.extend(long.map(|words| (batch.pending.len(), words)));
         Ok(())
@@ -77,17 +78,19 @@ impl Connection {
     /// it watches nothing, redis-rs (`async_connection/request.rs`) all of a pipeline that is half done, and any
     /// client the `$` of its XREAD.
     pub(super) fn stays_here(&self, bucket: Bucket) -> bool {
+        if !self.caller.is_on_cluster_port() {
+            return false;
+        }
         let has_served = |group| self.served_by.contains(&group);
-        self.caller.mode() == Mode::Here
-            && (self.caller.router.group_of(bucket).is_some_and(has_served)
-                || self.transaction.watched_buckets().any(|watched| watched == bucket))
+        !self.served_by.is_empty() && self.caller.router.group_of(bucket).is_some_and(has_served)
+            || self.transaction.watched_buckets().contains(&bucket)
     }
 
     /// Nothing is under way: all that is left of what it has begun are its watches.
     pub(super) fn keep_watched_groups(&mut self) {
         let router = &self.caller.router;
         self.served_by.retain(|group| {
-            self.transaction.watched_buckets().any(|it| router.group_of(it) == Some(*group))
+            self.transaction.watched_buckets().iter().any(|it| router.group_of(*it) == Some(*group))
         });
     }
 
@@ -98,7 +101,7 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> std::io::Result<()> {
         // Redis Cluster's clients split by slot themselves.
-        if self.caller.mode() == Mode::Here {
+        if self.caller.is_on_cluster_port() {
             batch.turn.ready(ReplyError::cross_slot().into());
         } else if let Err(split) = batch.turn.split(&self.caller.router, split) {
             self.flush(batch, output).await?;
@@ -120,19 +123,20 @@ impl Connection {
             return Ok(());
         }
         let buckets = command.buckets();
-        if self.caller.mode() == Mode::Cluster {
+        if !self.caller.is_on_cluster_port() {
             together::used(&buckets);
         }
         // As in Redis Cluster, keys that are only watched may be of other slots.
         let (watched, own) = buckets.split_at(command.watched());
-        match self.caller.mode() {
-            Mode::Here if own.iter().any(|bucket| *bucket != own[0]) => {
-                Err(ReplyError::cross_slot())
+        if self.caller.is_on_cluster_port() {
+            if own.iter().any(|bucket| *bucket != own[0]) {
+                return Err(ReplyError::cross_slot());
             }
-            Mode::Here if watched.is_empty() => Ok(()),
-            _ if router.are_together(&buckets) => Ok(()),
-            _ => Err(ReplyError::torn()),
+            if watched.is_empty() {
+                return Ok(());
+            }
         }
+        if router.are_together(&buckets) { Ok(()) } else { Err(ReplyError::torn()) }
     }
 
     /// The reply to a command of which the next ones depend.

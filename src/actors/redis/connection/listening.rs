@@ -4,7 +4,6 @@ use super::Connection;
 use crate::actors::ear::Heard;
 use crate::actors::redis::output::Output;
 use crate::actors::redis::registry::Entry;
-use crate::actors::router::Mode;
 use crate::actors::shared::Shared;
 use crate::kv::acl::Rights;
 use crate::kv::parse::Resolved;
@@ -140,7 +139,7 @@ impl Connection {
     /// SUBSCRIBE and its kin: a confirmation for each name, or one error.
     pub(super) fn listen(&mut self, topic: Topic, names: Vec<Bytes>) -> Vec<Reply> {
         let buckets: BTreeSet<_> = names.iter().map(|name| bucket_of(name)).collect();
-        if topic == Topic::Sharded && self.caller.mode() == Mode::Here && buckets.len() > 1 {
+        if topic == Topic::Sharded && self.caller.is_on_cluster_port() && buckets.len() > 1 {
             return vec![ReplyError::cross_slot().into()];
         }
         let word = match topic {

@@ -128,7 +128,7 @@ impl Connection {
     ) -> io::Result<()> {
         let bucket = words.keys().next().map_or(Bucket(0), |key| bucket_of(key));
         let is_forwarded = self.forwards_reads(bucket) || self.stays_here(bucket);
-        let mode = if is_forwarded { Mode::Cluster } else { self.caller.mode() };
+        let mode = if is_forwarded { Mode::Anywhere } else { self.caller.mode() };
         let began = Instant::now();
         loop {
             let mut fetched = Fetched {

@@ -4,7 +4,6 @@ use super::{Batch, Connection};
 use crate::actors::redis::output::Output;
 use crate::actors::redis::server;
 use crate::actors::redis::transaction::{Form, Later};
-use crate::actors::router::Mode;
 use crate::kv::parse::{ConnectionCommand, Parsed};
 use crate::kv::{Command, Reply, ReplyError};
 use crate::limits;
@@ -41,11 +40,7 @@ impl Connection {
         }
         queued.iter().for_each(|it| self.audit(it.found));
         let database = self.database();
-        let mut exec = self.transaction.exec(self.caller.router.level());
-        if let Ok(exec) = &mut exec {
-            exec.form.is_once = self.caller.mode() == Mode::Here && exec.command.watched() > 0;
-        }
-        match exec {
+        match self.transaction.exec(self.caller.router.level(), self.caller.is_on_cluster_port()) {
             Err(reply) => {
                 if matches!(reply, Reply::Array(_)) {
                     self.use_database(database);
@@ -130,6 +125,6 @@ impl Connection {
 
     /// Whether it is an error of Redis Cluster, which its clients know.
     fn sends_elsewhere(&self, error: &ReplyError) -> bool {
-        self.caller.mode() == Mode::Here && matches!(&*error.code, "MOVED" | "ASK" | "CROSSSLOT")
+        self.caller.is_on_cluster_port() && matches!(&*error.code, "MOVED" | "ASK" | "CROSSSLOT")
     }
 }

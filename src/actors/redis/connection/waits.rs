@@ -139,7 +139,7 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> io::Result<Reply> {
         let Reply::Error(error) = &reply else { return Ok(reply) };
-        if self.caller.mode() == Mode::Here || !error.is_unanswered() {
+        if self.caller.is_on_cluster_port() || !error.is_unanswered() {
             return Ok(reply);
         }
         Err(self.hang_up(error, output).await)

@@ -21,7 +21,7 @@ enum Role {
 impl Role {
     fn of(caller: &Caller) -> Self {
         let shared = caller.router.shared();
-        if !caller.port.kind.is_cluster() {
+        if !caller.is_on_cluster_port() {
             return Self::Master(Vec::new());
         }
         let shards = cluster::view(&caller.router).map(|view| view.shards()).unwrap_or_default();
@@ -53,7 +53,7 @@ pub(in crate::actors::redis) fn role(caller: &Caller) -> Reply {
 }
 
 fn offset(caller: &Caller) -> i64 {
-    if caller.port.kind.is_cluster() { OFFSET } else { 0 }
+    if caller.is_on_cluster_port() { OFFSET } else { 0 }
 }
 
 pub(super) fn section(caller: &Caller, out: &mut Lines) {

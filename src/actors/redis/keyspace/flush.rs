@@ -91,7 +91,7 @@ async fn key_by_key(caller: &Caller) -> Result<(), Reply> {
             let ask = Ask { command: Command::Del { keys }, session: None };
             (Target::Bucket(bucket), Work::Keys(vec![ask]))
         });
-        for one in caller.router.submit(units, Mode::Cluster).await {
+        for one in caller.router.submit(units, Mode::Anywhere).await {
             match one.outcome {
                 Outcome::Done(mut replies) => {
                     replies.pop().filter(|it| matches!(it, Reply::Error(_))).map_or(Ok(()), Err)?;
@@ -110,7 +110,7 @@ async fn key_by_key(caller: &Caller) -> Result<(), Reply> {
 /// done again until every bucket was somebody's, so that no key of before stays.
 async fn flush(caller: &Caller, command: Command) -> Result<Reply, Reply> {
     let mut moved_on = Instant::now();
-    let speaks_for_all = caller.mode() == Mode::Cluster;
+    let speaks_for_all = !caller.is_on_cluster_port();
     let mut flushed = Flushed::new();
     // Once a round is done, an error of the next does not mean that nothing is.
     let mut earlier = None;

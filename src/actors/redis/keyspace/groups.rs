@@ -31,21 +31,16 @@ pub(super) fn groups(caller: &Caller) -> Result<Vec<GroupId>, Reply> {
     let Some(routing) = caller.router.routing() else {
         return Err(no_table().into());
     };
+    if !caller.is_on_cluster_port() {
+        return Ok(all_groups(caller, routing.table()));
+    }
     let all = routing.table().data_groups().map(|(group, _)| group);
-    Ok(match caller.mode() {
-        Mode::Cluster => all_groups(caller, routing.table()),
-        Mode::Here | Mode::Onward => all.filter(|group| speaks_for(caller, *group)).collect(),
-    })
+    Ok(all.filter(|group| speaks_for(caller, *group)).collect())
 }
 
 /// Whether this port speaks for a group that has buckets.
 pub(super) fn speaks_for(caller: &Caller, group: GroupId) -> bool {
-    match caller.mode() {
-        Mode::Cluster => true,
-        Mode::Here | Mode::Onward => {
-            caller.router.leader(group) == Some(caller.router.shared().node)
-        }
-    }
+    !caller.is_on_cluster_port() || caller.router.leader(group) == Some(caller.router.shared().node)
 }
 
 /// The reply of each group, errors among them.
@@ -65,7 +60,7 @@ pub(super) async fn send(
     let units = commands.map(|(group, command)| {
         (Target::Group(group), Work::Keys(vec![Ask { command, session: None }]))
     });
-    let settled = caller.router.submit(units, Mode::Cluster).await;
+    let settled = caller.router.submit(units, Mode::Anywhere).await;
     settled
         .into_iter()
         .map(|one| match one.outcome {
@@ -94,7 +89,7 @@ pub(super) async fn ask(
 pub(in crate::actors::redis) async fn sizes(
     caller: &Caller,
 ) -> Result<Vec<(GroupId, Vec<u64>)>, Reply> {
-    if caller.mode() == Mode::Here || !Command::ServedSizes.is_known(caller.router.level()) {
+    if caller.is_on_cluster_port() || !Command::ServedSizes.is_known(caller.router.level()) {
         return sizes_at_once(caller).await;
     }
     let began = Instant::now();

@@ -149,16 +149,16 @@ pub(super) async fn keys(caller: &Caller, pattern: Bytes) -> Result<Reply, Reply
 }
 
 /// So many keys that a bucket has of database 0, or all if there are fewer.
-pub(in crate::actors::redis) async fn of_bucket(
+pub(in crate::actors::redis) async fn in_bucket(
     caller: &Caller,
     bucket: Bucket,
     count: u32,
 ) -> Result<Reply, Reply> {
     let (mut found, mut bytes) = (Vec::new(), 0);
-    let mut page =
-        ScanPage { cursor: cursor(bucket, 0), until: bucket.0 + 1, ..from_start(KEYS_PAGE, None) };
+    let first = from_start(count.clamp(1, KEYS_PAGE), None);
+    let mut page = ScanPage { cursor: cursor(bucket, 0), until: bucket.0 + 1, ..first };
     loop {
-        let reply = cluster::of_bucket(caller, bucket, Command::Scan(page.clone())).await;
+        let reply = cluster::ask_about(caller, bucket, Command::Scan(page.clone())).await;
         let (next, mut keys) = opened(caller, Some(reply))?;
         keys.truncate(count as usize - found.len());
         bytes += keys.iter().map(Reply::bytes).sum::<usize>();
@@ -169,7 +169,8 @@ pub(in crate::actors::redis) async fn of_bucket(
         if next == 0 || found.len() == count as usize {
             return Ok(Reply::Array(found));
         }
-        page.cursor = next;
+        // What it has looked at were keys of other databases, or expired ones.
+        (page.cursor, page.count) = (next, KEYS_PAGE);
     }
 }
 

@@ -29,7 +29,7 @@ impl Inner {
             }
             Outcome::Unknown => {
                 // A write of the cluster port has a number if it was on a detour.
-                let may_travel = flight.mode == Mode::Cluster
+                let may_travel = flight.mode == Mode::Anywhere
                     || flight.numbered.is_some()
                     || flight.reads_keys();
                 if may_travel && sessions_cover(&flight.work) {
@@ -90,7 +90,7 @@ impl Inner {
         flight.is_read = flight.work.is_read();
         flight.sink = Sink::Part(Gather::new(replies, places.len(), flight.sink), places);
         // Its client cannot be sent elsewhere with a part.
-        flight.mode = Mode::Cluster;
+        flight.mode = Mode::Anywhere;
         Some(self.insert(*flight))
     }
 
@@ -125,11 +125,9 @@ impl Inner {
     /// Whether a unit that waits could go to another node than the one that refused it.
     pub(super) fn has_new_leader(&self, id: UnitId) -> bool {
         let Some(flight) = self.flights.get(&id) else { return false };
-        let leader = self.answerer(flight.target);
         matches!(flight.refusal, Some(Refusal::NotLeader(_) | Refusal::Stopping))
             && !flight.awaits_bucket()
-            && leader.is_some()
-            && leader != flight.asked
+            && self.has_other_answerer(flight)
     }
 
     pub(super) fn pause(&mut self, id: UnitId, refusal: Refusal, now: MonoMillis) {

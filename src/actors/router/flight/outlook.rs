@@ -1,7 +1,7 @@
 //! What a router knows of the cluster: the table, who owns a bucket, who leads a group. It goes by copies of what
 //! all threads share, which are renewed when that has changed.
 
-use super::{Inner, Router, Target};
+use super::{Flight, Inner, Router, Target};
 use crate::ids::{Bucket, GroupId, NodeId};
 use crate::limits;
 use crate::shard::Routing;
@@ -140,6 +140,11 @@ impl Inner {
             Target::Replica(_, node) => Some(node),
             _ => self.leader(self.group(target)?),
         }
+    }
+
+    /// Whether that is known, and another one than was asked last.
+    pub(super) fn has_other_answerer(&self, flight: &Flight) -> bool {
+        self.answerer(flight.target).is_some_and(|node| Some(node) != flight.asked)
     }
 
     /// Whether a read of this group may be answered by an observer here.

@@ -79,7 +79,7 @@ impl Router {
             target
         };
         // Nobody waits for the answer.
-        drop(self.submit([(target, Work::Forget(vec![id]))], Mode::Cluster));
+        drop(self.submit([(target, Work::Forget(vec![id]))], Mode::Anywhere));
     }
 }
 
@@ -148,10 +148,8 @@ impl Inner {
 
     pub(super) fn look_at_resting(&mut self, now: MonoMillis) {
         self.refresh();
-        let misplaced = self.resting.iter().filter(|(_, flight)| {
-            let leader = self.group(flight.target).and_then(|group| self.leader(group));
-            flight.is_overdue(now) || leader.is_some() && leader != flight.asked
-        });
+        let misplaced =
+            self.resting.iter().filter(|(_, it)| it.is_overdue(now) || self.has_other_answerer(it));
         for id in misplaced.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.rouse_one(id);
             if let Some(flight) = self.flights.get_mut(&id) {

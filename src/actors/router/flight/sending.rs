@@ -24,7 +24,7 @@ impl Inner {
         let known = self.leader(group);
         let news = known.is_some() && known != flight.asked;
         // The cluster port sends nothing to a leader, but looks for a detour if it knows none.
-        let may_guess = flight.mode == Mode::Cluster && flight.pause_millis >= RETRY_MILLIS.1;
+        let may_guess = flight.mode == Mode::Anywhere && flight.pause_millis >= RETRY_MILLIS.1;
         if !may_guess || news || known == Some(self.shared.node) {
             return known;
         }
@@ -40,7 +40,7 @@ impl Inner {
         let is_led_elsewhere =
             || self.answerer(flight.target).is_some_and(|leader| leader != self.shared.node);
         if has_copies || flight.mode == Mode::Onward && is_led_elsewhere() {
-            self.flights.get_mut(&id).expect("just seen").mode = Mode::Cluster;
+            self.flights.get_mut(&id).expect("just seen").mode = Mode::Anywhere;
         }
         let flight = &self.flights[&id];
         if matches!(&flight.sink, Sink::Asker(promise) if promise.is_recalled()) {
@@ -58,7 +58,7 @@ impl Inner {
         let leader = group.and_then(|group| self.leader_for(group, flight));
         let way = group
             .filter(|_| {
-                mode == Mode::Cluster
+                mode == Mode::Anywhere
                     || leader.is_none() && !flight.has_waited(LEADERLESS_MILLIS, now)
             })
             .and_then(|group| self.way_round(group, leader, flight, now));
@@ -70,14 +70,14 @@ impl Inner {
             }
             _ if way.is_some() => way.map(Destination::Through),
             (Mode::Here | Mode::Onward, _) => None,
-            (Mode::Cluster, Some(leader)) => Some(Destination::Peer(leader)),
-            (Mode::Cluster, None) => None,
+            (Mode::Anywhere, Some(leader)) => Some(Destination::Peer(leader)),
+            (Mode::Anywhere, None) => None,
         });
         let (Some(group), Some(destination)) = (group, destination) else {
             let leader = group.and_then(|group| self.leader(group));
             let is_over = leader.is_some() && mode == Mode::Here
                 || leader.is_none()
-                    && mode != Mode::Cluster
+                    && mode != Mode::Anywhere
                     && flight.has_waited(LEADERLESS_MILLIS, now);
             if is_over {
                 self.settle(id, not_done(flight, Refusal::NotLeader(leader)));

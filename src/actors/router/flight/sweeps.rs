@@ -110,10 +110,7 @@ impl Inner {
             }
             let is_overdue =
                 |at, patience| now.since(at) > patience + extra_millis(&flight.work, flight.bytes);
-            let has_moved = |at| {
-                let is_other = |leader| Some(leader) != flight.asked;
-                now.since(at) > DEPOSED_MILLIS && self.answerer(flight.target).is_some_and(is_other)
-            };
+            let has_moved = |at| now.since(at) > DEPOSED_MILLIS && self.has_other_answerer(flight);
             match flight.place {
                 Place::Waiting(at) if now >= at || self.has_new_leader(*id) => due.push(*id),
                 Place::Sent(Destination::Peer(node), at) => {
@@ -167,7 +164,7 @@ impl Inner {
         let (_, promises) = ticket(receipts.len());
         for ((group, work), promise) in receipts.into_iter().zip(promises) {
             let id = self.name();
-            self.admit(id, Target::Group(group), work, Mode::Cluster, Sink::Asker(promise), now);
+            self.admit(id, Target::Group(group), work, Mode::Anywhere, Sink::Asker(promise), now);
         }
         self.flush();
     }

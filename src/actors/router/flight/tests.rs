@@ -21,7 +21,7 @@ fn append(value: &Bytes) -> Ask {
 
 fn submit(router: &Router) -> (Ticket, UnitId) {
     let work = Work::Keys(vec![append(&Bytes::from_static(b"v"))]);
-    let ticket = router.submit([(Target::Group(GroupId(3)), work)], Mode::Cluster);
+    let ticket = router.submit([(Target::Group(GroupId(3)), work)], Mode::Anywhere);
     (ticket, UnitId(router.0.borrow().last_unit))
 }
 
@@ -46,7 +46,7 @@ fn what_fits_no_entry_is_refused_at_once_and_costs_nothing() {
         let value = Bytes::from(vec![0; 1024 * 1024]);
         let asks = std::iter::repeat_with(|| append(&value)).take(65).collect();
         let work = vec![(Target::Group(GroupId(3)), Work::Keys(asks))];
-        let settled = router.submit(work, Mode::Cluster).await;
+        let settled = router.submit(work, Mode::Anywhere).await;
         assert_eq!(settled[0].outcome, Outcome::NotDone(Refusal::TooLarge));
         assert_eq!(router.shared().requests.bytes.load(std::sync::atomic::Ordering::Relaxed), 0);
     });
@@ -144,7 +144,7 @@ fn a_piece_is_asked_of_one_replica_at_a_time_and_says_where_the_others_are() {
             let words = ["LRANGE", "list", "0", "-1"].map(|word| Bytes::from(word.as_bytes()));
             let words = crate::kv::Words::new(words.into_iter().collect()).expect("a command");
             let work = Work::Piece(Wanted { reply: 5, words, number: Some(number) });
-            let ticket = router.submit([(target, work)], Mode::Cluster);
+            let ticket = router.submit([(target, work)], Mode::Anywhere);
             let mut inner = router.0.borrow_mut();
             let (to, units) = inner.outgoing.pop_first().expect("it is to leave");
             (ticket, inner.open(&units)[0], to)
@@ -317,7 +317,7 @@ fn a_node_without_a_replica_does_not_take_itself_for_the_leader_for_ever() {
         router.shared().set_routing(Arc::new(Routing::new(Arc::new(table))));
         assert_eq!(router.leader(group), Some(own), "a guess");
         let work = Work::Keys(vec![append(&Bytes::from_static(b"v"))]);
-        let _ticket = router.submit([(Target::Group(group), work)], Mode::Cluster);
+        let _ticket = router.submit([(Target::Group(group), work)], Mode::Anywhere);
         router.0.borrow_mut().flush();
         assert_eq!(router.leader(group), Some(NodeId(2)));
     });
@@ -361,7 +361,7 @@ fn on_a_full_disk_a_pipeline_goes_on_without_what_grows() {
         let key = Bytes::from_static(b"k");
         let del = Ask { command: Command::Del { keys: vec![key.clone()] }, session: None };
         let work = Work::Keys(vec![append(&key), del.clone(), append(&key)]);
-        let ticket = router.submit([(Target::Group(GroupId(3)), work)], Mode::Cluster);
+        let ticket = router.submit([(Target::Group(GroupId(3)), work)], Mode::Anywhere);
         let unit = UnitId(router.0.borrow().last_unit);
         router.answered(vec![Answer { unit, outcome: Outcome::NotDone(Refusal::DiskLow) }]);
         let unit = UnitId(router.0.borrow().last_unit);
@@ -377,7 +377,7 @@ fn who_waits_is_looked_after_between_two_leaders_and_sent_again_when_its_way_is_
     actix_rt::System::new().block_on(async {
         let router = router();
         let command = Command::Words(crate::kv::Words::of_line("BLPOP k 0"));
-        let rest = router.wait_for(command, UnixMillis(0), u64::MAX, Mode::Cluster);
+        let rest = router.wait_for(command, UnixMillis(0), u64::MAX, Mode::Anywhere);
         tokio::time::sleep(std::time::Duration::from_millis(1_200)).await;
         assert!(router.0.borrow().resting.is_empty() && router.0.borrow().is_looking);
 
