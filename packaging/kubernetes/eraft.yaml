@@ -100,6 +100,9 @@ spec:
             httpGet: { path: /readyz, port: 8080 }
             periodSeconds: 2
             timeoutSeconds: 5
+          # Until the service sends no more clients here. Leave it out before Kubernetes 1.30.
+          lifecycle:
+            preStop: { sleep: { seconds: 5 } }
           resources:
             requests: { cpu: 500m, memory: 1Gi }
             limits: { memory: 1Gi }

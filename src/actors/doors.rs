@@ -2,22 +2,26 @@
 //! each between two commands. Whoever was let go and connects again at once finds another node.
 
 use std::pin::Pin;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 use tokio::sync::futures::OwnedNotified;
 use tokio::sync::{Notify, watch};
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 /// How long the listeners may take to close: each thread has to take its turn.
 const LISTENERS: Duration = Duration::from_secs(1);
-/// How long connections may take to finish what they have begun. Then they are cut off.
-const CONNECTIONS: Duration = Duration::from_secs(2);
+/// How long the rest of a pipeline or a transaction is still taken from a client.
+const GRACE: Duration = Duration::from_millis(1_500);
+/// No connection is cut off before this time: [`GRACE`], and the half second for which it lingers then.
+const CONNECTIONS: Duration = Duration::from_millis(2_250);
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
 pub(crate) struct Doors {
     listeners: Door,
     connections: Door,
+    /// The end of [`GRACE`].
+    last_call: OnceLock<Instant>,
 }
 
 #[derive(Debug, Default)]
@@ -46,18 +50,43 @@ impl Doors {
         self.connections.guest()
     }
 
-    /// Closes the listeners, then the connections, and waits for each; how many connections are left.
-    pub(crate) async fn close(&self) -> usize {
-        for (door, patience) in [(&self.listeners, LISTENERS), (&self.connections, CONNECTIONS)] {
-            door.is_closed.send_replace(true);
-            door.bell.notify_waiters();
-            let _ = timeout(patience, door.is_closed.closed()).await;
+    /// Whether no further command is to be taken, unless it belongs to a transaction that is open.
+    pub(crate) fn are_shut(&self) -> bool {
+        self.last_call.get().is_some_and(|at| *at <= Instant::now())
+    }
+
+    /// Resolves when a connection that waits for its client has to end: later if that has more to send.
+    pub(crate) async fn show_out(&self, guest: &mut Guest, has_more: bool) {
+        guest.told_to_go().await;
+        if let Some(at) = self.last_call.get().filter(|_| has_more) {
+            sleep_until(*at).await;
+        }
+    }
+
+    /// Closes the listeners, then the connections, and waits for those until its patience is over; how many are left.
+    pub(crate) async fn close(&self, patience: impl Future<Output = ()>) -> usize {
+        let _ = timeout(LISTENERS, self.listeners.close()).await;
+        self.last_call.get_or_init(|| Instant::now() + GRACE);
+        let given_up = async {
+            sleep(CONNECTIONS).await;
+            patience.await;
+        };
+        tokio::select! {
+            () = self.connections.close() => {}
+            () = given_up => {}
         }
         self.connections.is_closed.receiver_count()
     }
 }
 
 impl Door {
+    /// Resolves when the last guest has left.
+    async fn close(&self) {
+        self.is_closed.send_replace(true);
+        self.bell.notify_waiters();
+        self.is_closed.closed().await;
+    }
+
     fn guest(&self) -> Guest {
         let bell = Box::pin(self.bell.clone().notified_owned());
         Guest { must_go: self.is_closed.subscribe(), bell }
@@ -65,8 +94,7 @@ impl Door {
 }
 
 impl Guest {
-    /// Whether it has to go.
-    pub(crate) fn must_go(&self) -> bool {
+    fn must_go(&self) -> bool {
         *self.must_go.borrow()
     }
 
@@ -95,8 +123,24 @@ mod tests {
             connection.told_to_go().await;
             drop(connection);
         };
-        let (left, ()) = tokio::join!(doors.close(), guests);
+        let (left, ()) = tokio::join!(doors.close(std::future::pending()), guests);
         assert_eq!(left, 0);
         assert!(doors.enter().must_go(), "whoever comes later leaves at once");
+    }
+
+    #[tokio::test]
+    async fn what_is_under_way_is_waited_for_after_nothing_is_taken_any_more() {
+        let doors = Doors::default();
+        let (mut connection, _stuck) = (doors.enter(), doors.enter());
+        let (there, is_gone) = tokio::sync::oneshot::channel::<()>();
+        let begun = Instant::now();
+        let guest = async {
+            doors.show_out(&mut connection, true).await;
+            assert!(doors.are_shut() && begun.elapsed() >= GRACE);
+            sleep(CONNECTIONS - GRACE / 2).await;
+            drop((connection, there));
+        };
+        let (left, ()) = tokio::join!(doors.close(async { _ = is_gone.await }), guest);
+        assert_eq!(left, 1);
     }
 }

@@ -98,6 +98,7 @@ mod size;
 mod sleep;
 mod slow_disk;
 mod snapshot;
+mod stopping;
 mod switching;
 mod sync;
 mod table;

@@ -20,6 +20,7 @@ mod roundabout;
 mod save;
 mod scheduling;
 mod settings;
+mod signals;
 mod start;
 mod stop;
 mod storage;

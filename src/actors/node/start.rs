@@ -14,6 +14,7 @@ use super::ports;
 use super::readiness;
 use super::scheduling;
 use super::settings::{LogFilter, NodeSettings};
+use super::signals::Starting;
 use super::stop;
 use super::storage::Storage;
 use super::systemd::Systemd;
@@ -67,6 +68,7 @@ fn trouble(error: impl std::fmt::Display) -> StartError {
 /// # Errors
 /// When it cannot start, or its disk fails; in words for the person in front of it.
 pub fn run(settings: NodeSettings, log_filter: Box<dyn LogFilter>) -> Result<(), StartError> {
+    let starting = Starting::begin().map_err(trouble)?;
     if let Err(error) = scheduling::in_batches() {
         tracing::info!("the threads are scheduled as any other: {error}");
     }
@@ -79,7 +81,7 @@ pub fn run(settings: NodeSettings, log_filter: Box<dyn LogFilter>) -> Result<(),
         Identity::load(&settings.certs_dir, Role::Node(settings.node)).map_err(trouble)?;
     let storage = Storage::open(&home, &settings, descriptors, &budgets).map_err(StartError)?;
     let found = Found { home, identity, storage, descriptors, budgets };
-    let serving = async { start(settings, found, page, log_filter).await?.serve().await };
+    let serving = async { start(settings, found, page, log_filter).await?.serve(starting).await };
     // As a task: what `block_on` is given is polled whenever any task is (tokio's `LocalSet::run_until`).
     let served = System::with_tokio_rt(scheduling::runtime)
         .block_on(async { actix_rt::spawn(serving).await });
@@ -134,7 +136,6 @@ async fn start(
     page: metrics::Page,
     log_filter: Box<dyn LogFilter>,
 ) -> Result<Running, StartError> {
-    // From here on it does not end the node.
     let hangup = signal(SignalKind::hangup()).map_err(trouble)?;
     let node = settings.node;
     let boot = BootId(getrandom::u64().map_err(trouble)?);
@@ -259,8 +260,8 @@ async fn start(
 
 impl Running {
     /// Until somebody says stop.
-    async fn serve(mut self) -> Result<(), StartError> {
-        let mut terminate = signal(SignalKind::terminate()).map_err(trouble)?;
+    async fn serve(mut self, starting: Starting) -> Result<(), StartError> {
+        let mut stops = starting.end();
         let systemd =
             Systemd::find().map_err(|error| trouble(format!("NOTIFY_SOCKET: {error}")))?;
         if let Some(systemd) = systemd.clone() {
@@ -268,8 +269,7 @@ impl Running {
         }
         let mut stopping = self.shutdown.subscribe();
         let why = tokio::select! {
-            _ = terminate.recv() => "SIGTERM",
-            _ = tokio::signal::ctrl_c() => "SIGINT",
+            why = stops.next() => why,
             _ = stopping.wait_for(|stop| *stop) => "SHUTDOWN",
             fatality = self.fatalities.recv() => {
                 // The disk cannot be trusted any more: nothing is flushed, nothing more is promised.

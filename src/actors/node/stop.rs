@@ -3,7 +3,7 @@
 //! 1. The peers hear that this node is no place for leads.
 //! 2. Its leads go to others, while both Redis ports are served as before.
 //! 3. When the others know who leads, the listeners close, and then the connections, each between two
-//!    commands. Whoever connects again finds another node.
+//!    commands, when what it has begun is answered. Whoever connects again finds another node.
 //! 4. What could not be handed over is given up.
 //!
 //! Must always hold: the whole of it takes less than the time after which others lose their patience and
@@ -18,7 +18,7 @@ use crate::shard::{LeaderPlan, Table};
 use crate::time::MonoMillis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::time::{sleep, timeout};
 
 /// Until the peers have heard and acted on it: a pulse, and a look at it.
@@ -36,9 +36,13 @@ const AGAIN_MILLIS: u64 = 250;
 const HEARD: Duration = Duration::from_secs(1);
 /// After that the last of the others has heard of them too.
 const HEARD_BY_ALL: Duration = Duration::from_millis(100);
+/// Commands that are under way are waited for until so long after the stop began. `docker stop` kills after 10 s,
+/// `eraftd dev` after 8 s.
+const ANSWERED: Duration = Duration::from_secs(6);
 
 /// Stops serving; see the module's first lines.
 pub(super) async fn stop(shared: &Shared) {
+    let began = Instant::now();
     shared.closing.stopping.store(true, Relaxed);
     let given = match shared.peers.connected().is_empty() {
         true => BTreeSet::new(),
@@ -47,7 +51,12 @@ pub(super) async fn stop(shared: &Shared) {
             hand_over(shared).await
         }
     };
-    let cut_off = shared.closing.doors.close().await;
+    let patience = async {
+        while began.elapsed() < ANSWERED && !is_left_alone(shared) {
+            sleep(LOOK).await;
+        }
+    };
+    let cut_off = shared.closing.doors.close(patience).await;
     if cut_off > 0 {
         tracing::warn!(connections = cut_off, "clients did not finish in time and are cut off");
     }
@@ -56,6 +65,12 @@ pub(super) async fn stop(shared: &Shared) {
     for (_, replica) in shared.replicas() {
         replica.addr.do_send(Event::Stop.into());
     }
+}
+
+/// As when a whole cluster stops: then no answer will come.
+fn is_left_alone(shared: &Shared) -> bool {
+    shared.peers.connected().is_empty()
+        && shared.routing().is_none_or(|routing| routing.table().nodes.len() > 1)
 }
 
 fn leads(shared: &Shared) -> BTreeSet<GroupId> {

@@ -80,6 +80,8 @@ struct Pending {
     is_rejected: bool,
     /// It came between MULTI and EXEC.
     is_queued: bool,
+    /// Its client keeps copies of what it reads.
+    is_tracked: bool,
     /// Of EXEC: its transaction.
     within: Executed,
     request: Request,
@@ -212,7 +214,6 @@ impl Connection {
         let guest = self.caller.router.shared().closing.doors.enter();
         let queued = Held::new(self.caller.port.registry.queued.clone());
         let mut inlet = Inlet { buffer: BytesMut::new(), held, queued, transaction: None, guest };
-        let mut is_last = false;
         loop {
             self.caller.entry.holds(decoder.held_bytes().saturating_add(inlet.buffer.len()));
             let Taken { requests, trouble, starved } = self.take(&mut decoder, &mut inlet.buffer);
@@ -236,6 +237,10 @@ impl Connection {
             self.bring_news(&mut output).await?;
             output.write().await?;
             if trouble.is_some() || self.closing || self.caller.entry.is_killed() {
+                if self.lingers {
+                    self.bring_last_news(&mut output).await?;
+                }
+                self.stop_listening();
                 return output.finish(trouble.is_some() || self.lingers).await;
             }
             if starved {
@@ -243,23 +248,20 @@ impl Connection {
                 if is_between {
                     self.keep_watched_groups();
                 }
-                if is_last && is_between {
-                    return output.finish(true).await;
-                }
-                // What has arrived by then is still answered.
-                is_last = inlet.guest.must_go();
                 let wanted = decoder.wanted_bytes().max(inlet.buffer.len());
                 tokio::select! {
                     biased;
                     () = inlet.hold(self.transaction.bytes(), wanted) => {}
                     () = self.caller.entry.killed() => return Ok(()),
                 }
-                let left = self.idle_time_left();
-                match next(&mut output, &mut inlet, &self.listening, is_between, left).await? {
+                match self.next(&mut output, &mut inlet, is_between).await? {
                     Next::Read(0) => return Ok(()),
                     _ if self.caller.entry.is_killed() => return Ok(()),
                     Next::Read(_) | Next::News => {}
-                    Next::MustGo => return output.finish(true).await,
+                    Next::MustGo => {
+                        self.bring_last_news(&mut output).await?;
+                        return output.finish(true).await;
+                    }
                     Next::Outstayed => {
                         let why =
                             "the rest of this request did not come, and others wait for its room";
@@ -269,6 +271,28 @@ impl Connection {
                     }
                 }
             }
+        }
+    }
+
+    /// Waits for what the client sends.
+    async fn next<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        output: &mut Output<'_, S>,
+        inlet: &mut Inlet,
+        is_between: bool,
+    ) -> std::io::Result<Next> {
+        let (doors, idle_time_left) = (&self.shared.closing.doors, self.idle_time_left());
+        let has_more = !is_between || self.transaction.is_open();
+        tokio::select! {
+            // What has arrived is still answered: a client would send all of a pipeline again that is half done.
+            biased;
+            read = output.read(&mut inlet.buffer) => read.map(Next::Read),
+            () = doors.show_out(&mut inlet.guest, has_more) => Ok(Next::MustGo),
+            () = inlet.held.outstayed() => Ok(Next::Outstayed),
+            () = inlet.queued.outstayed() => Ok(Next::Outstayed),
+            () = self.listening.stirred() => Ok(Next::News),
+            () = async { tokio::time::sleep(idle_time_left.unwrap_or_default()).await },
+                if idle_time_left.is_some() => Ok(Next::MustGo),
         }
     }
 
@@ -340,24 +364,4 @@ enum Next {
     MustGo,
     /// It has kept others waiting for too long.
     Outstayed,
-}
-
-/// Waits for what the client sends.
-async fn next<S: AsyncRead + AsyncWrite + Unpin>(
-    output: &mut Output<'_, S>,
-    inlet: &mut Inlet,
-    listening: &Listening,
-    is_between: bool,
-    idle_time_left: Option<Duration>,
-) -> std::io::Result<Next> {
-    tokio::select! {
-        biased;
-        read = output.read(&mut inlet.buffer) => read.map(Next::Read),
-        () = inlet.guest.told_to_go(), if is_between => Ok(Next::MustGo),
-        () = inlet.held.outstayed() => Ok(Next::Outstayed),
-        () = inlet.queued.outstayed() => Ok(Next::Outstayed),
-        () = listening.stirred() => Ok(Next::News),
-        () = async { tokio::time::sleep(idle_time_left.unwrap_or_default()).await },
-            if idle_time_left.is_some() => Ok(Next::MustGo),
-    }
 }

@@ -11,7 +11,6 @@ use super::caller::Caller;
 use crate::ids::GroupId;
 use crate::kv::scan::{Form, pattern_in};
 use crate::kv::{ClusterWide, Command, Reply, ScanPage, ScriptCommand};
-use crate::shard::Bounds;
 pub(super) use groups::sizes;
 use groups::{all_groups, ask, no_table};
 pub(super) use pages::{first, in_bucket};
@@ -55,10 +54,8 @@ pub(super) async fn script(caller: &Caller, command: ScriptCommand) -> Reply {
     }
     let Some(routing) = caller.router.routing() else { return no_table().into() };
     let groups = if let ScriptCommand::Exists(_) = command {
-        // Those without buckets run no scripts, and so know only what was loaded.
-        let owners = routing.table().owners.ranges(Bounds::Actual);
-        let owners: BTreeSet<_> = owners.into_iter().filter_map(|(_, group)| group).collect();
-        owners.into_iter().collect()
+        // Those that have no buckets and get none run no scripts, and so know only what was loaded.
+        routing.table().needed_groups().into_iter().collect()
     } else {
         all_groups(caller, routing.table())
     };

@@ -12,6 +12,7 @@
 mod tests;
 
 use super::cluster;
+use super::texts::Lesson;
 use super::values::{ValueSize, strings_of, values_of};
 use crate::actors::rounds::Round;
 use crate::actors::router::{Mode, Recall, Router, Settled, Target, Ticket, trouble_reply};
@@ -63,6 +64,8 @@ pub(super) struct Turn {
     repeatable: Vec<usize>,
     /// Once it is answered, on the cluster port: the groups that have taken their units.
     served_by: Few<GroupId>,
+    /// Texts of scripts that go along, by the places of their commands.
+    lessons: Vec<(usize, Lesson)>,
     ready_bytes: usize,
     /// Strings asked for: they may be large, while elements of collections rarely are.
     strings: usize,
@@ -95,6 +98,7 @@ impl Turn {
             last_writes: Few::new(),
             repeatable: Vec::new(),
             served_by: Few::new(),
+            lessons: Vec::new(),
             ready_bytes: 0,
             strings: 0,
             values: 0,
@@ -264,6 +268,15 @@ impl Turn {
     /// out again: it has gone to a group, and would see no write that its client sent later.
     pub(super) fn may_repeat(&self, place: usize) -> bool {
         self.repeatable.binary_search(&place).is_ok()
+    }
+
+    /// The command that was added last has this with it.
+    pub(super) fn teaches(&mut self, lesson: Lesson) {
+        self.lessons.push((self.origins.len() - 1, lesson));
+    }
+
+    pub(super) fn lessons(&self) -> &[(usize, Lesson)] {
+        &self.lessons
     }
 
     pub(super) fn served_by(&self) -> &[GroupId] {

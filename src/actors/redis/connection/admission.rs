@@ -112,6 +112,10 @@ impl Connection {
     ) -> io::Result<()> {
         self.flush(batch, output).await?;
         while self.is_paused(found) {
+            self.follow_policy();
+            if self.closing || self.shared.closing.doors.are_shut() {
+                return Err(self.break_off(output).await);
+            }
             self.bring_news(output).await?;
             // As in Redis, nothing is done for a client that has given up: it may send the same again.
             output.pause(LOOK).await?;

@@ -73,6 +73,7 @@ impl Connection {
             } else {
                 self.carry_out(parsed, (found, words), &mut batch, inlet, output).await?
             };
+            let is_tracked = self.notes_reads();
             self.end_exception(found);
             let (version, is_shown) = (self.caller.version, self.silence.answers() && has_reply);
             batch.pending.push(Pending {
@@ -82,9 +83,13 @@ impl Connection {
                 is_shown,
                 is_rejected,
                 is_queued,
+                is_tracked,
                 within: std::mem::take(&mut self.transaction.executed),
                 request,
             });
+            if self.shared.closing.doors.are_shut() && !self.transaction.is_open() {
+                self.send_away();
+            }
             if self.closing || self.caller.entry.is_killed() {
                 break;
             }

@@ -29,7 +29,8 @@ impl Connection {
             return Ok(());
         };
         command.draw(&mut || self.caller.port.random());
-        self.caller.port.registry.texts.see(&mut command, || self.caller.router.group_of(bucket));
+        let texts = &self.caller.port.registry.texts;
+        let lessons = texts.see(&mut command, || self.caller.router.lasting_group_of(bucket));
         if let Some(rights) = self.caller.login.limits() {
             command = command.limited(rights);
         }
@@ -59,6 +60,7 @@ impl Connection {
             let taken = batch.turn.data(&self.caller.router, bucket, command);
             assert!(taken.is_ok(), "an empty turn takes any command");
         }
+        lessons.into_iter().for_each(|lesson| batch.turn.teaches(lesson));
         if is_forwarded {
             batch.turn.forward();
         }
@@ -176,6 +178,9 @@ impl Connection {
             self.answers.hold(turn.string_bytes(&self.value_size, likely).max(known)).await;
         }
         let replies = turn.finish(&self.caller.router, self.caller.mode(), given_up).await;
+        for (place, lesson) in turn.lessons() {
+            self.caller.port.registry.texts.answered(*lesson, &replies[*place]);
+        }
         for group in turn.served_by() {
             if !self.served_by.contains(group) {
                 self.served_by.push(*group);

@@ -65,10 +65,16 @@ impl Listening {
         }
     }
 
-    fn leave_all(&mut self) {
-        for (topic, name) in std::mem::take(&mut self.topics) {
-            self.shared.hub.leave(&self.entry.ear, topic, &name);
+    /// No further message comes for it.
+    fn leave_hub(&self) {
+        for (topic, name) in &self.topics {
+            self.shared.hub.leave(&self.entry.ear, *topic, name);
         }
+    }
+
+    fn leave_all(&mut self) {
+        self.leave_hub();
+        self.topics.clear();
         self.counts = [0; 3];
         self.show();
         while self.entry.ear.next().is_some() {}
@@ -229,6 +235,16 @@ impl Connection {
             "a client that listens is let go: it does not take its messages"
         );
         Err(io::ErrorKind::ConnectionAborted.into())
+    }
+
+    /// Before it is let go: it gets all messages whose publishers were told that it has heard them.
+    pub(super) async fn bring_last_news<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        output: &mut Output<'_, S>,
+    ) -> io::Result<()> {
+        self.listening.leave_hub();
+        self.bring_news(output).await?;
+        output.write().await
     }
 
     async fn bring<S: AsyncRead + AsyncWrite + Unpin>(

@@ -40,6 +40,7 @@ impl Connection {
         let began = std::mem::replace(&mut batch.start, Instant::now());
         let took = batch.start - began;
         self.note_slow(&batch.pending, took);
+        self.track_again(&batch.pending);
         let mut largest = 0;
         let mut long = std::mem::take(&mut batch.long).into_iter().peekable();
         let is_alone = batch.pending.len() == 1;
@@ -122,6 +123,18 @@ impl Connection {
     /// not answered.
     pub(super) fn send_away(&mut self) {
         (self.closing, self.lingers) = (true, true);
+    }
+
+    /// The connection ends in place of the reply to a command that is not done.
+    pub(super) async fn break_off<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Error {
+        let ended = async {
+            self.bring_last_news(output).await?;
+            output.finish(true).await
+        };
+        ended.await.err().unwrap_or_else(|| std::io::ErrorKind::ConnectionAborted.into())
     }
 
     /// Writes what was answered before; the connection ends in place of this error.

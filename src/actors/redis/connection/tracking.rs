@@ -1,6 +1,6 @@
 //! CLIENT TRACKING of one connection: its mode, and which keys of its commands are noted.
 
-use super::{Batch, Connection};
+use super::{Batch, Connection, Pending};
 use crate::actors::redis::output::Output;
 use crate::actors::redis::{chores, settings};
 use crate::actors::trackers::Tracker;
@@ -144,6 +144,36 @@ impl Connection {
                 found.spec().flags & (flag::READONLY | flag::NO_MANDATORY_KEYS) != 0
             });
             trackers.reads(id, reads.flat_map(|(found, words)| found.spec().keys_of(words)));
+            chores::trim_tracked(&self.shared, &self.caller.login.policy);
+        }
+    }
+
+    /// Whether the keys that the present command reads are noted.
+    pub(super) fn notes_reads(&self) -> bool {
+        self.tracking.as_ref().is_some_and(Tracking::notes_reads)
+    }
+
+    /// These commands are about to be answered. A change that a read has seen already may have been heard of
+    /// meanwhile, and taken its note; in Redis that would have been told before the read.
+    pub(super) fn track_again(&self, turn: &[Pending]) {
+        if self.tracking.is_none() || !turn.iter().any(|it| it.is_tracked) {
+            return;
+        }
+        let mut read = BTreeSet::new();
+        for pending in turn.iter().filter(|it| !it.is_rejected && !it.is_queued) {
+            let queued = pending.within.queued.iter().map(|it| (it.found, &it.words[..]));
+            let own = pending.found.map(|found| (found, &pending.request.arguments[..]));
+            for (spec, words) in queued.chain(own).map(|(found, words)| (found.spec(), words)) {
+                // Which of its keys a script reads is not known here.
+                if spec.is(flag::WRITE) || spec.is(flag::NO_MANDATORY_KEYS) {
+                    spec.keys_of(words).for_each(|key| _ = read.remove(key));
+                } else if spec.is(flag::READONLY) && pending.is_tracked {
+                    read.extend(spec.keys_of(words));
+                }
+            }
+        }
+        if !read.is_empty() {
+            self.shared.trackers.reads(self.caller.entry.id, read.into_iter());
             chores::trim_tracked(&self.shared, &self.caller.login.policy);
         }
     }

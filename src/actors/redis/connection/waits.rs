@@ -97,9 +97,9 @@ impl Connection {
                     () = inlet.guest.told_to_go() => {
                         // Who waits for ever does not expect nil, and would not get it from Redis.
                         if patience == u64::MAX {
-                            return Err(io::ErrorKind::ConnectionAborted.into());
+                            return Err(self.break_off(output).await);
                         }
-                        self.closing = true;
+                        self.send_away();
                         return Ok(Reply::NilArray);
                     }
                     // Last: messages may come without a pause.

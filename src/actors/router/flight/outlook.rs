@@ -29,6 +29,14 @@ impl Router {
         self.fresh().owner(bucket)
     }
 
+    /// The same, unless the bucket is to move.
+    #[must_use]
+    pub fn lasting_group_of(&self, bucket: Bucket) -> Option<GroupId> {
+        let inner = self.fresh();
+        let desired = inner.routing.as_ref()?.table().owners.get(bucket).desired;
+        inner.owner(bucket).filter(|group| Some(*group) == desired)
+    }
+
     /// As long as it stays the same, [`Router::group_of`] has said the same of every bucket.
     #[must_use]
     pub fn outlook(&self) -> (u64, usize) {
