@@ -37,9 +37,14 @@ pub(super) fn spread(shared: &Shared, group: GroupId, index: Index, notices: Not
         let classes = interest(shared).events;
         publish(shared, notices.events.iter().flat_map(|event| classes.news(event)).collect());
     }
-    if notices.all_changed || !notices.changed.is_empty() {
-        let keys = (!notices.all_changed).then_some(notices.changed);
-        invalidate(shared, group, index, keys.as_deref());
+    let are_named = !notices.all_changed && !notices.flushed;
+    if !are_named || !notices.changed.is_empty() {
+        let keys = are_named.then_some(notices.changed);
+        if notices.flushed && !notices.all_changed {
+            shared.trackers.flushed();
+        } else {
+            invalidate(shared, group, index, keys.as_deref());
+        }
         let message = PeerMessage::Ports(0, PortMessage::Changed { group, index, keys });
         for node in shared.peers.control_each(shared.feeds.of(group, shared.mono()), &message) {
             shared.feeds.end(node);

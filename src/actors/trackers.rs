@@ -20,6 +20,9 @@ const KEY_BYTES: usize = 192;
 const READER_BYTES: usize = 16;
 /// Writes of one client that are not to come back to it, at a time.
 const OWN_WRITES_MAX: usize = 1024;
+/// When any key may have changed, so many bytes of names are told to all clients together, with so many in a message.
+const NAMED_BYTES_MAX: usize = 8 * 1024 * 1024;
+const NAMES_MAX: usize = 1024;
 
 /// A client that tracks.
 #[derive(Debug)]
@@ -143,12 +146,30 @@ impl Table {
         behind.next().or(self.readers.first_key_value()).map(|(key, _)| key.clone())
     }
 
-    fn invalidate_all(&mut self) {
-        (self.readers, self.items, self.key_bytes) = (BTreeMap::new(), 0, 0);
+    /// Answers what was noted.
+    fn invalidate_all(&mut self) -> BTreeMap<Bytes, BTreeSet<u64>> {
+        (self.items, self.key_bytes) = (0, 0);
         self.heard.clear();
         for client in self.clients.values_mut() {
             client.own.clear();
             client.tell(None);
+        }
+        std::mem::take(&mut self.readers)
+    }
+
+    fn name(&self, readers: &BTreeMap<Bytes, BTreeSet<u64>>) {
+        let (mut named, mut bytes) = (BTreeMap::<u64, Vec<Bytes>>::new(), 0);
+        for (key, id) in readers.iter().flat_map(|(key, ids)| ids.iter().map(move |id| (key, id))) {
+            if self.clients.get(id).is_some_and(|client| client.prefixes.is_empty()) {
+                bytes += key.len() + size_of::<Bytes>();
+                if bytes > NAMED_BYTES_MAX {
+                    break;
+                }
+                named.entry(*id).or_default().push(key.clone());
+            }
+        }
+        for (id, keys) in named {
+            keys.chunks(NAMES_MAX).for_each(|keys| self.clients[&id].tell(Some(keys.to_vec())));
         }
     }
 }
@@ -282,9 +303,17 @@ impl Trackers {
         }
     }
 
-    /// Any key may have changed.
-    pub(crate) fn all_changed(&self) {
+    /// All keys of a database are gone.
+    pub(crate) fn flushed(&self) {
         self.table().invalidate_all();
+    }
+
+    /// Any key may have changed. Redis says so only of a flush, and Lettuce (`DefaultRedisCache`) evicts only what
+    /// is named.
+    pub(crate) fn all_changed(&self) {
+        let mut table = self.table();
+        let readers = table.invalidate_all();
+        table.name(&readers);
     }
 
     /// Forgets keys until there are no more than so many, of so many bytes.
@@ -375,6 +404,20 @@ mod tests {
         begin(&["k"]);
         trackers.changed(GroupId(1), Index(2), &KEYS);
         assert_eq!((ear.waiting(), trackers.counts()), (Some(1), [1, 0, 0, 1]));
+    }
+
+    #[test]
+    fn keys_that_may_have_changed_are_named_as_far_as_there_is_room_but_not_those_of_a_flush() {
+        let (trackers, told) = reader();
+        trackers.flushed();
+        assert_eq!(told(), 1);
+        trackers.reads(1, KEYS.iter());
+        trackers.all_changed();
+        assert_eq!((told(), trackers.counts()), (2, [1, 0, 0, 0]));
+        let long = Vec::from_iter((0..40_000).map(|number| Bytes::from(format!("{number:992}"))));
+        trackers.reads(1, long.iter());
+        trackers.all_changed();
+        assert_eq!(told(), 1 + NAMED_BYTES_MAX / 1024 / NAMES_MAX);
     }
 
     #[test]

@@ -125,6 +125,8 @@ pub struct Notices {
     pub changed: Vec<Bytes>,
     /// Any key may have changed.
     pub all_changed: bool,
+    /// All keys of a database are gone, or of all.
+    pub flushed: bool,
     /// Keys that reads have found.
     pub hits: u64,
     /// Keys that reads have not found.

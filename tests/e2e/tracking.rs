@@ -146,3 +146,21 @@ fn a_transaction_may_say_how_its_connection_is_to_go_on() {
     says(&mut cluster.client(1), "SET tracking:within v", "+OK");
     assert!(next(&mut client).contains("invalidate"));
 }
+
+#[test]
+fn a_key_that_is_read_behind_its_write_stays_tracked() {
+    // A leader tells of a change before it answers.
+    let cluster = Cluster::start_wide(gate::little(), 1, 1);
+    let mut client = cluster.client(1);
+    for line in ["HELLO 3", "CLIENT TRACKING ON", "MULTI", "SET k 1", "GET k", "EXEC"] {
+        assert!(!client.line(line).is_error(), "{line}");
+    }
+    assert!(next(&mut client).contains("invalidate"));
+    says(&mut cluster.client(1), "SET k 2", "+OK");
+    assert!(next(&mut client).contains("invalidate"));
+    // In the other order the copy is out of date at once.
+    client.send(b"GET k\r\nSET k 3\r\n").expect("taken");
+    assert_eq!([(); 3].map(|()| next(&mut client)).concat().matches("invalidate").count(), 1);
+    says(&mut cluster.client(1), "SET k 4", "+OK");
+    says(&mut client, "PING", "+PONG");
+}

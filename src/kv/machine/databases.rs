@@ -130,7 +130,7 @@ impl Machine {
         }
         self.change_watched(rows, Some(database));
         self.bells.all_changed();
-        self.notes.all_changed();
+        self.notes.flushed();
         self.effort.spend(Cost::Buckets(2 * usize::from(crate::limits::BUCKETS)));
         let mut removed = 0;
         for bucket in (0..crate::limits::BUCKETS).map(Bucket) {

@@ -56,6 +56,10 @@ impl Notes {
         self.notices.borrow_mut().all_changed |= self.interest.changes;
     }
 
+    pub(super) fn flushed(&self) {
+        self.notices.borrow_mut().flushed |= self.interest.changes;
+    }
+
     /// What comes before the event of a write: an earlier value has expired, the key is new.
     pub(super) fn written(&self, key: &[u8], before: Presence, is_there: bool) {
         if before == Presence::Expired {

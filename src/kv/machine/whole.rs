@@ -191,7 +191,7 @@ impl Machine {
         self.change_watched(rows, None);
         self.bells.all_changed();
         if self.buckets.count_served() > 0 {
-            self.notes.all_changed();
+            self.notes.flushed();
         }
         // What is on its way here is not forgotten, and still counted.
         let served = |bucket: &Bucket| self.buckets.served(*bucket).is_ok();

@@ -27,10 +27,10 @@ impl<S: ApplySink> Applier<S> {
         let Some(machine) = machine.and_then(|machine| machine.keys_mut()) else { return };
         let mut notices = machine.take_notices();
         if !is_own {
-            let Notices { changed, all_changed, calls, .. } = notices;
+            let Notices { changed, all_changed, flushed, calls, .. } = notices;
             // Shown and audited by every replica: the leader that proposed an entry may never apply it.
             let calls = Calls { counts: Vec::new(), errors: Vec::new(), ..calls };
-            notices = Notices { changed, all_changed, calls, ..Notices::default() };
+            notices = Notices { changed, all_changed, flushed, calls, ..Notices::default() };
         }
         if notices != Notices::default() {
             self.sink.notices(group, machine.applied(), notices);

@@ -64,7 +64,7 @@ fn writes_that_change_something_are_changes_and_reads_are_counted() {
     let Notices { changed, all_changed, hits, misses, .. } = replica.machine.take_notices();
     assert_eq!((changed, all_changed, hits, misses), (vec![b("a"), b("s")], false, 2, 1));
     replica.run(Command::Flush);
-    assert!(replica.machine.take_notices().all_changed);
+    assert!(replica.machine.take_notices().flushed);
 }
 
 #[test]
@@ -86,7 +86,7 @@ fn a_flush_rings_all_bells_and_invalidates_where_keys_can_be() {
         replica.machine.listen(&"k".into(), true);
         replica.run(Command::Flush);
         assert_eq!(replica.machine.take_rung().len(), 1);
-        assert_eq!(replica.machine.take_notices().all_changed, buckets > 0);
+        assert_eq!(replica.machine.take_notices().flushed, buckets > 0);
     }
 }
 
