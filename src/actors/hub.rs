@@ -8,7 +8,7 @@ use super::dates::Dates;
 use super::ear::{Ear, Heard, Kept};
 use super::tardy::Tardy;
 use crate::ids::NodeId;
-use crate::kv::{Question, Topic, glob};
+use crate::kv::{News, Question, Topic, glob};
 use crate::net::message::{Bulletin, Tally};
 use crate::time::MonoMillis;
 use bytes::Bytes;
@@ -19,7 +19,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use tokio::sync::mpsc;
 
 /// By how and to what they listen.
-type Topics = BTreeMap<(Topic, Bytes), BTreeMap<u64, Arc<Ear>>>;
+type Topics = BTreeMap<(Topic, Bytes), Ears>;
+type Ears = BTreeMap<u64, Arc<Ear>>;
 
 /// See the module's first lines.
 #[derive(Debug)]
@@ -66,6 +67,10 @@ impl Hub {
         }
     }
 
+    fn topics(&self) -> std::sync::RwLockReadGuard<'_, Topics> {
+        self.topics.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn topics_mut(&self) -> std::sync::RwLockWriteGuard<'_, Topics> {
         self.topics.write().unwrap_or_else(PoisonError::into_inner)
     }
@@ -92,38 +97,11 @@ impl Hub {
 
     /// What this node's clients have to say to a question.
     pub(crate) fn answer(&self, question: &Question) -> Tally {
-        let topics = self.topics.read().unwrap_or_else(PoisonError::into_inner);
-        let kind = |is_sharded| if is_sharded { Topic::Sharded } else { Topic::Channel };
-        // All topics of a kind stand together.
-        let all = |kind| {
-            let from = topics.range((kind, Bytes::new())..);
-            from.take_while(move |((other, _), _)| *other == kind)
-        };
+        let topics = self.topics();
+        let all = |kind| of_kind(&topics, kind);
         match question {
-            Question::Publish(news) => {
-                if self.kept.load(Relaxed) > self.kept_max {
-                    self.make_room(&topics);
-                }
-                let (kept, kind) = (Kept::new(news.clone(), &self.kept), kind(news.is_sharded));
-                let mut count = 0;
-                let mut tell = |kind, topic: &Bytes, ears: &BTreeMap<u64, Arc<Ear>>| {
-                    let heard =
-                        Heard::News { topic: kind, name: topic.clone(), kept: kept.clone() };
-                    ears.values().for_each(|ear| ear.hear(heard.clone()));
-                    count += ears.len() as u64;
-                };
-                if let Some(ears) = topics.get(&(kind, news.channel.clone())) {
-                    tell(kind, &news.channel, ears);
-                }
-                if kind == Topic::Channel {
-                    for ((_, pattern), ears) in all(Topic::Pattern) {
-                        if glob::matches(pattern, &news.channel) {
-                            tell(Topic::Pattern, pattern, ears);
-                        }
-                    }
-                }
-                Tally::Numbers(vec![count])
-            }
+            Question::Publish(news) if news.is_of_sentinels() => Tally::Numbers(vec![0]),
+            Question::Publish(news) => Tally::Numbers(vec![self.bring(news, &topics)]),
             Question::Channels { pattern, is_sharded } => {
                 let names = all(kind(*is_sharded)).map(|((_, name), _)| name);
                 let fits =
@@ -140,6 +118,36 @@ impl Hub {
                 Tally::Names(all(Topic::Pattern).map(|((_, name), _)| name.clone()).collect())
             }
         }
+    }
+
+    /// Brings the listeners a message of this node itself.
+    pub(crate) fn announce(&self, news: &News) {
+        self.bring(news, &self.topics());
+    }
+
+    /// To how many.
+    fn bring(&self, news: &News, topics: &Topics) -> u64 {
+        if self.kept.load(Relaxed) > self.kept_max {
+            self.make_room(topics);
+        }
+        let (kept, kind) = (Kept::new(news.clone(), &self.kept), kind(news.is_sharded));
+        let mut count = 0;
+        let mut tell = |kind, topic: &Bytes, ears: &Ears| {
+            let heard = Heard::News { topic: kind, name: topic.clone(), kept: kept.clone() };
+            ears.values().for_each(|ear| ear.hear(heard.clone()));
+            count += ears.len() as u64;
+        };
+        if let Some(ears) = topics.get(&(kind, news.channel.clone())) {
+            tell(kind, &news.channel, ears);
+        }
+        if kind == Topic::Channel {
+            for ((_, pattern), ears) in of_kind(topics, Topic::Pattern) {
+                if glob::matches(pattern, &news.channel) {
+                    tell(Topic::Pattern, pattern, ears);
+                }
+            }
+        }
+        count
     }
 
     /// Brings what is new of it to the listeners: to how many, for each message.
@@ -187,10 +195,18 @@ impl Hub {
     }
 }
 
+fn kind(is_sharded: bool) -> Topic {
+    if is_sharded { Topic::Sharded } else { Topic::Channel }
+}
+
+/// All topics of a kind stand together.
+fn of_kind(topics: &Topics, kind: Topic) -> impl Iterator<Item = (&(Topic, Bytes), &Ears)> {
+    topics.range((kind, Bytes::new())..).take_while(move |((other, _), _)| *other == kind)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kv::News;
 
     fn publish(hub: &Hub, channel: &'static str, payload: Bytes) -> Tally {
         let channel = Bytes::from_static(channel.as_bytes());

@@ -26,6 +26,22 @@ pub struct News {
 }
 
 impl News {
+    /// Clients of a Sentinel go where a message on this channel tells them, with their passwords (go-redis'
+    /// `trySwitchMaster`). So only nodes may send one.
+    const SWITCH: &[u8] = b"+switch-master";
+
+    /// That the master is another one.
+    #[must_use]
+    pub fn of_sentinels(payload: Bytes) -> Self {
+        Self { channel: Bytes::from_static(Self::SWITCH), payload, is_sharded: false }
+    }
+
+    /// Whether it would pass for that.
+    #[must_use]
+    pub fn is_of_sentinels(&self) -> bool {
+        self.channel == Self::SWITCH && !self.is_sharded
+    }
+
     /// Of its channel and what it says.
     #[must_use]
     pub fn bytes(&self) -> usize {

@@ -29,9 +29,13 @@ fn a_node_names_itself_while_it_serves_and_tells_who_has_died() {
     let id = cluster.client(3).line("SENTINEL MYID").text();
     says(&mut client, "SENTINEL SENTINELS shop", &id);
     listener.line("SUBSCRIBE +switch-master");
+    says(&mut client, "PUBLISH +switch-master forged", "only the nodes");
+    says(&mut client, "EVAL redis.call('publish','+switch-master','forged') 0", "nil");
     cluster.kill(1);
     until("the switch is told", || {
-        next(&mut listener).contains(&format!("shop {one} {two}")).then_some(())
+        let told = next(&mut listener);
+        assert!(!told.contains("forged"));
+        told.contains(&format!("shop {one} {two}")).then_some(())
     });
     says(&mut client, "SENTINEL SLAVES shop", "s_down");
     cluster.kill(3);

@@ -58,6 +58,17 @@ fn a_change_is_in_force_everywhere_when_it_is_answered_and_leaves_a_trace() {
 }
 
 #[test]
+fn the_default_for_channels_holds_for_selectors() {
+    let cluster = Cluster::start_plain(gate::little());
+    let mut admin = cluster.client(1);
+    for (default, judged) in [("resetchannels", "no permissions"), ("allchannels", "+OK")] {
+        says(&mut admin, &format!("CONFIG SET acl-pubsub-default {default}"), "+OK");
+        says(&mut admin, "ACL SETUSER app reset (+publish)", "+OK");
+        says(&mut admin, "ACL DRYRUN app PUBLISH c m", judged);
+    }
+}
+
+#[test]
 fn of_changes_at_several_nodes_at_once_none_is_lost() {
     let cluster = Cluster::start_plain(gate::little());
     std::thread::scope(|scope| {

@@ -59,7 +59,10 @@ fn set_user(
     let channels = policy.tuning.opens_channels.then_some(Bytes::from_static(b"allchannels"));
     let mut all = Vec::from_iter(channels.clone().filter(|_| known.is_none()));
     for rule in rules {
-        all.push(rule.clone());
+        all.push(match (&channels, rule.strip_prefix(b"(")) {
+            (Some(_), Some(selector)) => [b"(allchannels ", selector].concat().into(),
+            _ => rule.clone(),
+        });
         all.extend(channels.clone().filter(|_| rule.eq_ignore_ascii_case(b"reset")));
     }
     let user = known.map_or_else(|| User::new(name), Ok)?.after(&all)?;

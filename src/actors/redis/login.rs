@@ -13,8 +13,9 @@ pub(super) struct Login {
     pub(super) policy: Arc<Policy>,
     /// This node's `--requirepass`.
     node_password: Option<String>,
-    /// Of the user, once the client is in.
+    /// Of the user, once the client is in. They outlast the user: what was admitted before is still being done.
     rights: Option<Rights>,
+    is_in: bool,
     is_limited: bool,
     /// What the client has shown, as long as it is on probation.
     shown: Option<Shown>,
@@ -37,15 +38,21 @@ impl Shown {
 impl Login {
     /// That of a new connection.
     pub(super) fn new(policy: Arc<Policy>, node_password: Option<String>) -> Self {
-        let mut login =
-            Self { policy, node_password, rights: None, is_limited: false, shown: None };
+        let mut login = Self {
+            policy,
+            node_password,
+            rights: None,
+            is_in: false,
+            is_limited: false,
+            shown: None,
+        };
         login.reset();
         login
     }
 
     /// The client is in only if the default user needs no password.
     pub(super) fn reset(&mut self) {
-        (self.rights, self.shown) = (None, None);
+        (self.rights, self.is_in, self.shown) = (None, false, None);
         self.enter(DEFAULT_USER.as_bytes(), Shown::Nothing);
     }
 
@@ -57,7 +64,7 @@ impl Login {
     fn enter(&mut self, name: &[u8], shown: Shown) -> bool {
         let Some(user) = self.user(name).filter(|user| shown.opens(user)) else { return false };
         self.take_rights(&user);
-        self.shown = Some(shown);
+        (self.is_in, self.shown) = (true, Some(shown));
         true
     }
 
@@ -69,14 +76,15 @@ impl Login {
     /// Others are in force now. `false`: the client was in, and is no more.
     pub(super) fn renew(&mut self, policy: Arc<Policy>) -> bool {
         let before = std::mem::replace(&mut self.policy, policy);
-        let Some(rights) = self.rights.take() else {
+        let Some(rights) = &self.rights else {
             self.reset();
             return true;
         };
         let is_same = before.came.get(rights.user()) == self.policy.came.get(rights.user());
-        let user = self.user(rights.user().as_bytes()).filter(|_| is_same);
+        let user = self.user(rights.user().as_bytes()).filter(|_| is_same && self.is_in);
         let user = user.filter(|user| self.shown.as_ref().is_none_or(|shown| shown.opens(user)));
-        user.inspect(|user| self.take_rights(user)).is_some()
+        self.is_in = user.inspect(|user| self.take_rights(user)).is_some();
+        self.is_in
     }
 
     pub(super) fn is_on_probation(&self) -> bool {
@@ -94,7 +102,7 @@ impl Login {
     }
 
     pub(super) fn is_in(&self) -> bool {
-        self.rights.is_some()
+        self.is_in
     }
 
     pub(super) fn name(&self) -> &str {
@@ -138,6 +146,8 @@ mod tests {
         assert!(login.renew(set(user(">other"))));
         set(None);
         assert!(!login.renew(set(user(">new"))));
+        assert!(!login.renew(set(user(">newer"))) && !login.is_in());
+        assert!(login.limits().is_some(), "who is out is not unlimited");
     }
 
     #[test]

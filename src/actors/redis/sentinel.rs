@@ -9,7 +9,7 @@ use super::standing;
 use crate::actors::shared::Shared;
 use crate::ids::{GroupId, NodeId};
 use crate::kv::parse::SentinelCommand;
-use crate::kv::{News, Question, Reply, ReplyError};
+use crate::kv::{News, Reply, ReplyError};
 use crate::raft::quorum::majority;
 use crate::shard::{Address, Table, cluster_node_id};
 use std::collections::BTreeSet;
@@ -107,9 +107,7 @@ pub(super) fn announce(shared: &Shared, before: &mut BTreeSet<NodeId>) {
         let Some(master) = nodes.master(shared) else { break };
         let [old, new] = [*gone, master].map(|node| nodes.address(node).join(" "));
         for name in &shared.policies.current().tuning.master_names {
-            let (channel, payload) =
-                ("+switch-master".into(), format!("{name} {old} {new}").into());
-            shared.hub.answer(&Question::Publish(News { channel, payload, is_sharded: false }));
+            shared.hub.announce(&News::of_sentinels(format!("{name} {old} {new}").into()));
         }
     }
     *before = nodes.fit;

@@ -24,7 +24,12 @@ pub fn parse_at_port(found: Resolved, words: &[Bytes]) -> Answer<Parsed> {
         }
         _ => None,
     };
-    parse(found, usual.as_deref().unwrap_or(words))
+    match parse(found, usual.as_deref().unwrap_or(words))? {
+        Parsed::Publish(news) if news.is_of_sentinels() => {
+            Err(ReplyError::err("only the nodes publish on this channel: take another one"))
+        }
+        parsed => Ok(parsed),
+    }
 }
 
 /// Of several targets of SORT the last counts.
