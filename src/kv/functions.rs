@@ -224,20 +224,30 @@ fn map(pairs: impl IntoIterator<Item = (&'static str, Reply)>) -> Reply {
 pub struct Spreading {
     libraries: Option<Libraries>,
     left: BTreeSet<Bucket>,
+    /// The version that all have had before.
+    everywhere: u64,
 }
 
 impl Default for Spreading {
     fn default() -> Self {
-        Self { libraries: None, left: (0..BUCKETS).map(Bucket).collect() }
+        Self { libraries: None, left: (0..BUCKETS).map(Bucket).collect(), everywhere: 0 }
     }
 }
 
 impl Spreading {
+    /// Begins anew. What has reached all by now is not sent again.
+    pub fn renew(&mut self) {
+        let spread = self.libraries.as_ref().filter(|_| self.left.is_empty());
+        let everywhere = spread.map_or(self.everywhere, |libraries| libraries.version);
+        *self = Self { everywhere, ..Self::default() };
+    }
+
     /// What to send next; `None` when all have them.
     #[must_use]
     pub fn question(&self) -> Option<FunctionCommand> {
         Some(match &self.libraries {
             None => FunctionCommand::Fetch,
+            Some(libraries) if libraries.version == self.everywhere => return None,
             Some(libraries) => FunctionCommand::Adopt(*self.left.first()?, libraries.clone()),
         })
     }

@@ -3,10 +3,12 @@
 
 use crate::cluster::Cluster;
 use crate::dumps::client;
-use crate::gate;
 use crate::outside::{Redis, text};
 use crate::reply::Reply;
 use crate::resp::Client;
+use crate::talk::{LIMIT, eventually};
+use crate::{gate, native};
+use eraft::kv::functions::{FunctionCommand, Policy};
 
 fn library(answer: i64) -> String {
     format!("#!lua name=mine\nredis.register_function('answer', function() return {answer} end)")
@@ -45,6 +47,20 @@ fn every_group_has_them_also_one_that_joins_later() {
     cluster.kill_all();
     cluster.start_again();
     assert_answers(&mut cluster.client(1), 2);
+}
+
+#[tokio::test]
+async fn a_change_that_a_dying_node_has_left_half_done_is_ended() {
+    let cluster = Cluster::start();
+    assert_eq!(cluster.client(1).command(&["FUNCTION", "LOAD", &library(1)]).text(), "mine");
+    // Its first step alone.
+    let load = FunctionCommand::Load(library(2).into(), Policy::Replace);
+    native::connect(&cluster, 1, LIMIT).await.execute(load.into()).await.expect("it is taken");
+    cluster.kill(3);
+    let mut client = cluster.client(1);
+    eventually("all groups have it", || {
+        (0..20).all(|key| client.line(&format!("FCALL answer 1 {key}")) == Reply::Integer(2))
+    });
 }
 
 #[test]

@@ -14,7 +14,7 @@ use crate::gate;
 use crate::nodes::{NODES, Nodes};
 use crate::talk::eventually;
 
-async fn connect(nodes: &Nodes, node: u16, timeout: Duration) -> Client {
+pub(crate) async fn connect(nodes: &Nodes, node: u16, timeout: Duration) -> Client {
     let identity = Identity::load(&nodes.folder.join("certs"), Role::Client).expect("a client's");
     let options = ClientOptions { timeout, ..ClientOptions::default() };
     Client::connect([nodes.plain(node)], &identity, options).await.expect("it connects")

@@ -3,8 +3,9 @@
 use super::context::PortContext;
 use super::login::Login;
 use super::registry::Registry;
-use super::{audit, sentinel};
+use super::{audit, functions, sentinel};
 use crate::actors::policy::Policy;
+use crate::actors::router::Router;
 use crate::actors::shared::Shared;
 use crate::actors::tallies;
 use crate::actors::{beat, ear};
@@ -23,8 +24,10 @@ const AUTHENTICATION_TIMEOUT: Duration = Duration::from_secs(60);
 const TRACKING_SHARE: u64 = 32;
 
 /// Runs for as long as the node does.
-pub(super) async fn run(port: Arc<PortContext>, shared: Arc<Shared>) {
+pub(super) async fn run(port: Arc<PortContext>, router: Router) {
+    let shared = router.shared();
     tokio::join!(
+        functions::catch_up(&router),
         each_step(&shared),
         watch_policy(&port.registry, &shared),
         each_second(&port, &shared),

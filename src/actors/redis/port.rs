@@ -85,7 +85,7 @@ impl Port {
     /// When the listener cannot be used on this thread.
     pub(crate) async fn serve(self, router: Router) -> io::Result<()> {
         self.context.registry.chores.call_once(|| {
-            tokio::task::spawn_local(chores::run(self.context.clone(), router.shared()));
+            tokio::task::spawn_local(chores::run(self.context.clone(), router.clone()));
         });
         let router = router.published_at(self.addresses);
         let local = self.listener.local_addr()?;
