@@ -89,6 +89,12 @@ impl EntryBuilder {
         self
     }
 
+    /// Whether a finished payload begins so.
+    #[must_use]
+    pub fn has_no_room(payload: &[u8]) -> bool {
+        payload.get(size_of::<u8>() + size_of::<UnixMillis>()) == Some(&NO_ROOM)
+    }
+
     /// The commands that follow were sent together. [`Record::Unit`] is not counted.
     pub fn begin_unit(&mut self) {
         if self.marks_units && !self.is_empty() {

@@ -16,7 +16,7 @@ use crate::outside;
 use crate::reply::Reply;
 use crate::resp::{Client, request};
 use crate::scale;
-use crate::talk::{says, until};
+use crate::talk::{LIMIT, eventually, says, until};
 use crate::tracking::Cache;
 
 const MIB: u32 = 3072;
@@ -176,6 +176,48 @@ fn deletes_make_room_on_a_full_disk() {
     outside::say(&format!("{written} MiB were deleted: room after {:?}", begun.elapsed()));
 }
 
+/// A node's disk becomes a small one of its own.
+fn shrink(cluster: &mut Cluster, node: u16) -> Mount {
+    cluster.kill(node);
+    let [data, aside] =
+        ["data", "aside"].map(|it| cluster.folder.join(format!("node-{node}/{it}")));
+    std::fs::rename(&data, &aside).expect("it can be moved");
+    std::fs::create_dir(&data).expect("a folder");
+    let small = Mount::over(&data, 640, "rw").expect("the first one was permitted");
+    let copied =
+        std::process::Command::new("cp").arg("-a").arg(aside.join(".")).arg(&data).status();
+    assert!(copied.is_ok_and(|status| status.success()), "its data fits");
+    cluster.revive(node);
+    cluster.wait_until_whole(Duration::from_secs(30));
+    small
+}
+
+#[test]
+fn a_leader_with_room_refuses_what_its_followers_have_none_for_and_they_take_any_delete() {
+    let permit = gate::half();
+    let Some(roomy) = Mount::memory(2048, "rw") else { return };
+    let mut cluster = Cluster::start_in(permit, roomy.path());
+    let small = [2, 3].map(|node| shrink(&mut cluster, node));
+    let mut client = cluster.client(1);
+    let keys = Vec::from_iter((0..5_000).map(|number| format!("{{one}}:{number:040}")));
+    until("it is written", || client.command(&["SET", &keys[0], "v"]).is_ok().then_some(()));
+    let ballast = small.each_ref().map(|disk| {
+        let file = tempfile::tempfile_in(disk.path()).expect("a file");
+        let bytes = free_bytes(disk.path()) - (60 << 20);
+        nix::fcntl::posix_fallocate(&file, 0, bytes.cast_signed()).expect("there is room");
+        file
+    });
+    cluster.wait_for_status("the node with room leads", LIMIT, |status| {
+        status.groups.iter().all(|group| group.leader == Some(1))
+    });
+    eventually("writes are refused", || client.line("SET k v").text().starts_with("OOM"));
+    let del = Vec::from_iter(["DEL"].into_iter().chain(keys.iter().map(String::as_str)));
+    assert_eq!(client.command(&del), Reply::Integer(1));
+    drop(ballast);
+    eventually("writes are taken", || client.line("SET k v").is_ok());
+    drop(cluster);
+}
+
 #[test]
 fn a_node_with_less_room_than_the_others_stays_up_and_holds_up_nobody() {
     let permit = gate::half();
@@ -183,18 +225,8 @@ fn a_node_with_less_room_than_the_others_stays_up_and_holds_up_nobody() {
         return;
     };
     let mut cluster = Cluster::start_in(permit, roomy.path());
-    // The third node's disk becomes a small one.
-    cluster.kill(3);
-    let data = cluster.folder.join("node-3/data");
-    let aside = cluster.folder.join("node-3/aside");
-    std::fs::rename(&data, &aside).expect("it can be moved");
-    std::fs::create_dir(&data).expect("a folder");
-    let small = Mount::over(&data, 640, "rw").expect("the first one was permitted");
-    let copied =
-        std::process::Command::new("cp").arg("-a").arg(aside.join(".")).arg(&data).status();
-    assert!(copied.is_ok_and(|status| status.success()), "its data fits");
-    let process = cluster.revive(3);
-    cluster.wait_until_whole(Duration::from_secs(30));
+    let small = shrink(&mut cluster, 3);
+    let process = cluster.process(3);
 
     let mut client = cluster.client(1);
     let value = noise(1 << 20);

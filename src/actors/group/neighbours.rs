@@ -9,11 +9,12 @@
 //! go on, as nobody may have everything while clients write. As long as a disk is slow or full, no lead is
 //! brought back to it.
 
+use super::payload::PayloadKind;
 use crate::actors::liveness::{Health, PeerHealth, PeerState};
 use crate::ids::{GroupId, NodeId, Term};
 use crate::limits;
-use crate::raft::Raft;
 use crate::raft::quorum::{VoteResult, joint_vote};
+use crate::raft::{Entry, EntryKind, Message, MessageBody, Raft};
 use std::sync::Arc;
 
 /// Ticks before the first candidacy: until then the others should have noticed too, whose ticks come at
@@ -35,19 +36,29 @@ pub(super) struct Neighbours {
     spread_ticks: u32,
     /// The state of this follower is far behind its log.
     is_behind: bool,
+    /// The disk of any peer is nearly full.
+    is_any_low: bool,
 }
 
 impl Neighbours {
     /// Nothing is known of anybody yet, so nobody sleeps.
     #[must_use]
     pub(super) fn new(group: GroupId, own: NodeId) -> Self {
-        Self { group, own, health: Arc::default(), spread_ticks: 1, is_behind: false }
+        Self {
+            group,
+            own,
+            health: Arc::default(),
+            spread_ticks: 1,
+            is_behind: false,
+            is_any_low: false,
+        }
     }
 
     /// The nodes' health has changed; elections of this and other groups may be spread over so many ticks.
     pub(super) fn learn(&mut self, raft: &mut Raft, health: Arc<Health>, spread_ticks: u32) {
         let old = std::mem::replace(&mut self.health, health);
         self.spread_ticks = spread_ticks;
+        self.is_any_low = self.health.peers.values().any(|peer| peer.disk_low);
         raft.set_unfit(self.unfit());
         raft.set_append_max(self.health.append_max);
         if self.health.stuck && raft.is_leader() && self.is_needless(raft) {
@@ -109,6 +120,31 @@ impl Neighbours {
     #[must_use]
     pub(super) fn own_disk_is_slow(&self) -> bool {
         self.health.slow
+    }
+
+    /// Whether every majority has a peer whose disk is nearly full. Who is away counts as it was, or the restart of a
+    /// node would have writes refused.
+    #[must_use]
+    pub(super) fn lacks_room(&self, raft: &Raft) -> bool {
+        let has_room = |node| Some(self.health.peers.get(&node).is_none_or(|it| !it.disk_low));
+        self.is_any_low && joint_vote(raft.membership(), has_room) == VoteResult::Lost
+    }
+
+    /// Before a message is stepped. A replica that takes only little takes entries of any size that their leader has
+    /// made for full disks: deletes would wait behind one of them for ever.
+    pub(super) fn admit(&self, raft: &mut Raft, kind: PayloadKind, message: &Message) {
+        if let Some(little @ 1..) = self.health.append_max
+            && let MessageBody::Append { entries, .. } | MessageBody::Relayed { entries, .. } =
+                &message.body
+        {
+            let is_free = |it: &&Entry| {
+                it.index > raft.last_index()
+                    && it.kind == EntryKind::Normal
+                    && kind.is_without_room(&it.data)
+            };
+            let free: usize = entries.iter().filter(is_free).map(Entry::cost).sum();
+            raft.set_append_max(Some(little + free));
+        }
     }
 
     /// Whether a node is taken for dead.

@@ -42,6 +42,12 @@ impl PayloadKind {
         }
     }
 
+    /// Whether a payload was made [for full disks](Payload::without_room).
+    #[must_use]
+    pub fn is_without_room(self, payload: &[u8]) -> bool {
+        self == Self::Keys && EntryBuilder::has_no_room(payload)
+    }
+
     /// An entry that only moves replicated time on.
     #[must_use]
     pub fn tick(self, time: UnixMillis, level: u32) -> Bytes {

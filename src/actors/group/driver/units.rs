@@ -30,6 +30,11 @@ impl Driver {
         self.line.units() + self.queued.len() + self.proposals.units() + self.reads.units()
     }
 
+    /// Whether the group's data must not grow. Followers that are full would stop it, and its deletes too.
+    fn lacks_room(&self) -> bool {
+        self.disk.is_low() || self.neighbours.lacks_room(&self.raft)
+    }
+
     pub(super) fn take(
         &mut self,
         from: ReplyTo,
@@ -38,6 +43,7 @@ impl Driver {
         out: &mut Effects,
     ) {
         let room = limits::GROUP_REQUESTS_MAX.saturating_sub(self.units_under_way());
+        let is_low = self.lacks_room();
         let tells_scripts = self.level >= NO_ROOM_LEVEL && self.disk < Fullness::Scant;
         for (position, mut unit) in units.into_iter().enumerate() {
             // Its view was confirmed with the first piece: no lead and no quorum are needed.
@@ -75,7 +81,7 @@ impl Driver {
             } else if !unit.work.is_known(self.level) {
                 // Its node has heard of an upgrade before this one. A replica would stop at it, or do half of it.
                 refuse(from, &unit, Refusal::Busy, out);
-            } else if self.disk.is_low() && self.kind.grows(&unit.work, tells_scripts) {
+            } else if is_low && self.kind.grows(&unit.work, tells_scripts) {
                 refuse(from, &unit, Refusal::DiskLow, out);
             } else if self.backlog.is_swamped() && piles_up(&unit.work) {
                 refuse(from, &unit, Refusal::Busy, out);
@@ -145,18 +151,16 @@ impl Driver {
             self.refuse_queued(Refusal::ClockUnsure, out);
             return;
         };
-        let ahead = self.look_ahead(now, out);
-        let target =
-            if self.disk.is_low() { LOW_DISK_BYTES_MAX } else { limits::ENTRY_BYTES_TARGET };
+        let (ahead, is_low) = (self.look_ahead(now, out), self.lacks_room());
+        let target = if is_low { LOW_DISK_BYTES_MAX } else { limits::ENTRY_BYTES_TARGET };
         while let Some((_, first)) = self.queued.front() {
             // What is larger than an entry usually is goes alone. Without room it waits for commits.
             let bytes = first.work.bytes().max(limits::ENTRY_BYTES_TARGET) + ENTRY_SLACK_BYTES;
-            if !self.raft.has_room_for(bytes) || self.disk.is_low() && self.proposals.entries() > 0
-            {
+            if !self.raft.has_room_for(bytes) || is_low && self.proposals.entries() > 0 {
                 return;
             }
             let mut payload = Payload::new(self.kind, time, self.level);
-            if self.disk.is_low() && self.level >= NO_ROOM_LEVEL {
+            if is_low && self.level >= NO_ROOM_LEVEL {
                 payload = payload.without_room();
             }
             let mut routes = Vec::new();
