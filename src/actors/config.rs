@@ -74,6 +74,14 @@ pub async fn table(router: &Router, which: &ConfigQuery) -> Result<Table, String
     }
 }
 
+/// The feature level in force, of which this node may not have heard yet.
+///
+/// # Errors
+/// When the config group did not answer; in words.
+pub async fn level(router: &Router) -> Result<u32, String> {
+    Ok(table(router, &ConfigQuery::Newest { known: TableVersion(0) }).await?.feature_level)
+}
+
 async fn ask(router: &Router, work: Work) -> Result<ConfigReply, String> {
     let mut settled = router.submit([(Target::Group(GroupId::CONFIG), work)], Mode::Anywhere).await;
     match settled.pop().map(|one| one.outcome) {

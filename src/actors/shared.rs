@@ -190,12 +190,13 @@ impl Shared {
         self.policies.adopt(routing.table());
         let level = routing.table().feature_level;
         self.disk.packs.store(level >= PACKED_LEVEL, Ordering::Relaxed);
-        if self.routing().is_none_or(|before| before.table().feature_level != level) {
+        // First: a replica that is being built drops the event, and then looks here.
+        let before = self.routing.write().expect("no panic while held").replace(routing);
+        if before.is_none_or(|before| before.table().feature_level != level) {
             for replica in self.replicas().values() {
                 replica.addr.do_send(Event::Level(level).into());
             }
         }
-        *self.routing.write().expect("no panic while held") = Some(routing);
         self.revision.fetch_add(1, Ordering::Release);
     }
 

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //! DIR/LOCK       held while the process runs: a second one on the same directory is refused
-//! DIR/identity   node id, incarnation (random, one life of this disk), the node's secret
+//! DIR/identity   node id, incarnation (random, one life of this disk), the node's secret; the feature level
 //! DIR/cluster    the plan this node was founded by, once `init` has run
 //! DIR/table      the newest config table that the node has seen
 //! DIR/ages       how far the disks of other nodes had come
@@ -17,12 +17,15 @@
 //! Files are replaced by writing a new one, syncing it, renaming it, and syncing the directory. All of it is
 //! readable by its owner alone.
 
+mod identity;
+
 use super::private;
 use crate::age::{Boots, Memory};
 use crate::codec;
-use crate::ids::{ClusterId, GroupId, Incarnation, NodeId};
+use crate::ids::{ClusterId, GroupId, NodeId};
 use crate::limits;
-use crate::shard::{InitPlan, Table};
+use crate::shard::{InitPlan, LEVEL_NEWEST, Table};
+pub use identity::HomeIdentity;
 use nix::fcntl::{Flock, FlockArg};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
@@ -33,20 +36,12 @@ use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 /// What is in a data directory. A directory that holds anything else is not ours alone: its mode stays.
-const NAMES: [&str; 12] = [
-    "LOCK",
-    "identity",
-    "cluster",
-    "table",
-    "ages",
-    "boots",
-    "suspects",
-    "leases",
-    "reserve",
-    "log",
-    "state",
-    "lost+found",
+const NAMES: [&str; 11] = [
+    "LOCK", "identity", "cluster", "table", "ages", "boots", "suspects", "leases", "reserve",
+    "log", "state",
 ];
+/// In the root of a file system; it is root's.
+const LOST: &str = "lost+found";
 
 /// With more free bytes than these the reserve is made.
 pub const RESERVE_FROM_BYTES: u64 = limits::DISK_LOW_BYTES + 2 * limits::DISK_RESERVE_BYTES;
@@ -62,6 +57,9 @@ pub enum HomeError {
         /// What the system says.
         error: io::Error,
     },
+    /// Something else lives where the node would.
+    #[error("{0} is not empty, and of no node; give this one a data directory of its own")]
+    Taken(PathBuf),
     /// Another process holds it.
     #[error("the data directory {0} is in use by another process; stop that one first")]
     InUse(PathBuf),
@@ -78,6 +76,17 @@ pub enum HomeError {
         /// Who we are.
         wanted: NodeId,
     },
+    /// Its cluster was upgraded by a later program.
+    #[error(
+        "the data directory {path} is of feature level {level}, and this program knows levels up \
+         to {LEVEL_NEWEST}; start the newer program"
+    )]
+    Newer {
+        /// The directory.
+        path: PathBuf,
+        /// The level.
+        level: u32,
+    },
     /// A file in it makes no sense.
     #[error(
         "{path} is damaged ({error}); restore it, or give this node an empty directory and a new id"
@@ -88,17 +97,6 @@ pub enum HomeError {
         /// What is wrong.
         error: String,
     },
-}
-
-/// Who lives here.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub struct HomeIdentity {
-    /// The node.
-    pub node: NodeId,
-    /// The life of this disk.
-    pub incarnation: Incarnation,
-    /// What the node's connection ids and stateless resets are derived from.
-    pub secret: [u8; 32],
 }
 
 /// An open data directory; closing it gives the lock back.
@@ -126,6 +124,9 @@ impl Home {
             move |error| HomeError::Io { path, error }
         };
         private::make_folder(dir).map_err(at(dir))?;
+        if let Some(folder) = of_others(dir) {
+            return Err(HomeError::Taken(folder));
+        }
         Self::make_room(dir);
         let lock_path = dir.join("LOCK");
         let lock = private::options().create(true).truncate(false).open(&lock_path);
@@ -139,32 +140,7 @@ impl Home {
             );
         }
 
-        let identity_path = dir.join("identity");
-        let identity = match read::<HomeIdentity>(&identity_path)? {
-            Some(identity) if identity.node != node => {
-                return Err(HomeError::OtherNode {
-                    path: dir.to_owned(),
-                    found: identity.node,
-                    wanted: node,
-                });
-            }
-            Some(identity) => identity,
-            None => {
-                let mut random = [0; 40];
-                getrandom::fill(&mut random)
-                    .map_err(|error| at(&identity_path)(io::Error::other(error.to_string())))?;
-                let (incarnation, secret) = random.split_at(8);
-                let identity = HomeIdentity {
-                    node,
-                    incarnation: Incarnation(u64::from_le_bytes(
-                        incarnation.try_into().expect("eight bytes"),
-                    )),
-                    secret: secret.try_into().expect("thirty-two bytes"),
-                };
-                write(dir, "identity", &identity)?;
-                identity
-            }
-        };
+        let identity = HomeIdentity::open(dir, node)?;
         let plan = read::<InitPlan>(&dir.join("cluster"))?.map(OnceLock::from).unwrap_or_default();
         let (table, writing) = (Mutex::new(Self::read_table(dir)?.map(Arc::new)), Mutex::new(()));
         let home = Self { dir: dir.to_owned(), identity, plan, table, writing, _lock: lock };
@@ -213,7 +189,11 @@ impl Home {
     /// When it cannot be written.
     pub fn remember(&self, table: Arc<Table>) -> Result<(), HomeError> {
         let _writing = held(&self.writing);
-        if self.table().is_none_or(|known| known.stamp() < table.stamp()) {
+        let known = self.table();
+        if known.as_ref().is_none_or(|known| known.stamp() < table.stamp()) {
+            if known.is_none_or(|known| known.feature_level != table.feature_level) {
+                self.identity.demand(&self.dir, table.feature_level)?;
+            }
             write_bytes(&self.dir, "table", &table.encode_with_settings())?;
             *held(&self.table) = Some(table);
         }
@@ -365,6 +345,17 @@ fn held<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
+/// A folder that the node would take and close, if another program has filled it before any node was here.
+fn of_others(dir: &Path) -> Option<PathBuf> {
+    if dir.join("LOCK").exists() || dir.join("identity").exists() {
+        return None;
+    }
+    let is_filled = |folder: &PathBuf| {
+        fs::read_dir(folder).into_iter().flatten().flatten().any(|it| it.file_name() != LOST)
+    };
+    ["log", "state"].map(|name| dir.join(name)).into_iter().find(is_filled)
+}
+
 /// Keeps others out of what an earlier life made for everybody to read.
 fn close(dir: &Path) -> io::Result<()> {
     let mut is_ours = true;
@@ -373,7 +364,7 @@ fn close(dir: &Path) -> io::Result<()> {
         let name = name.to_string_lossy();
         if NAMES.contains(&name.trim_end_matches(".new")) {
             private::close(&dir.join(&*name))?;
-        } else {
+        } else if name != LOST {
             is_ours = false;
         }
     }
@@ -420,13 +411,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_identity_is_made_once_and_kept() {
+    fn the_log_of_another_program_is_left_alone() {
         let dir = tempfile::tempdir().unwrap();
-        let first = Home::open(dir.path(), NodeId(1)).unwrap().identity().clone();
-        let again = Home::open(dir.path(), NodeId(1)).unwrap().identity().clone();
-        assert_eq!(first, again);
-        let other = Home::open(dir.path(), NodeId(2));
-        assert!(matches!(other, Err(HomeError::OtherNode { .. })));
+        fs::create_dir_all(dir.path().join("state").join(LOST)).unwrap();
+        fs::create_dir_all(dir.path().join("log/web")).unwrap();
+        assert!(matches!(Home::open(dir.path(), NodeId(1)), Err(HomeError::Taken(_))));
+        fs::remove_dir(dir.path().join("log/web")).unwrap();
+        assert!(Home::open(dir.path(), NodeId(1)).is_ok());
     }
 
     #[test]
@@ -496,13 +487,5 @@ mod tests {
             home.fill_reserve();
             assert_eq!(size(), limits::DISK_RESERVE_BYTES);
         }
-    }
-
-    #[test]
-    fn a_damaged_identity_is_an_error_and_not_a_new_life() {
-        let dir = tempfile::tempdir().unwrap();
-        drop(Home::open(dir.path(), NodeId(1)).unwrap());
-        fs::write(dir.path().join("identity"), b"{\"node\":1").unwrap();
-        assert!(matches!(Home::open(dir.path(), NodeId(1)), Err(HomeError::Damaged { .. })));
     }
 }

@@ -7,7 +7,9 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::Duration;
 
-use crate::{cluster, gate, outside, port};
+use crate::cluster::{self, Cluster};
+use crate::talk::{LIMIT, eventually};
+use crate::{gate, outside, port};
 
 /// The folder with the checks, and one folder for each release.
 fn released() -> Option<(PathBuf, Vec<PathBuf>)> {
@@ -46,4 +48,24 @@ fn what_a_release_stored_opens_whole() {
 #[test]
 fn a_cluster_of_a_release_is_upgraded_node_by_node_under_writes() {
     check("upgrade", Duration::from_secs(300));
+}
+
+#[test]
+fn a_release_does_not_start_on_what_was_upgraded() {
+    let Some((_, releases)) = released() else { return };
+    let cluster = Cluster::start_wide(gate::little(), 1, 1);
+    let data = cluster.folder.join("node-1/data");
+    eventually("the level is on the disk", || {
+        std::fs::read_to_string(data.join("identity")).is_ok_and(|it| it.contains("feature_level"))
+    });
+    cluster.kill(1);
+    for release in releases {
+        let mut command = Command::new(release.join("eraftd"));
+        let own = cluster.plain(1);
+        command.args(["run", "--node-id", "1", "--cluster", &format!("1={own}"), "--redis", &own]);
+        command.args(["--http", &cluster.http(1), "--data-dir"]).arg(&data);
+        let output = outside::run(command.arg("--certs").arg(cluster.folder.join("certs")), LIMIT);
+        let said = outside::text(&output);
+        assert!(!output.status.success() && said.contains("start the newer"), "{said}");
+    }
 }

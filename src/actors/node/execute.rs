@@ -6,6 +6,7 @@
 //! they were wrong and have been set right. Who is refused because of it is asked again for as long
 //! as was meant.
 
+use crate::actors::config;
 use crate::actors::rounds::Round;
 use crate::actors::router::{Mode, Recall, Router, Target};
 use crate::kv::{News, Reply, ReplyError, refused_by_time};
@@ -46,7 +47,7 @@ async fn answer(router: &Router, asks: Vec<Ask>, recall: &Recall) -> AdminRespon
     }
     let mut outcomes = vec![Outcome::Unknown; asks.len()];
     let (mut units, mut places): (Vec<(Target, Work)>, Vec<Vec<usize>>) = Default::default();
-    let mut reading = BTreeMap::new();
+    let (mut reading, level) = (BTreeMap::new(), tokio::sync::OnceCell::new());
     for (place, mut ask) in asks.into_iter().enumerate() {
         let Some(bucket) = ask.command.bucket() else {
             return AdminResponse::Failed("a command without a key".into());
@@ -55,7 +56,13 @@ async fn answer(router: &Router, asks: Vec<Ask>, recall: &Recall) -> AdminRespon
         // after the client has.
         if !router.has(&ask.command).await {
             let text = "the cluster does not have this command before `eraftctl upgrade`";
-            return AdminResponse::Failed(text.into());
+            let level = level.get_or_init(|| config::level(router)).await;
+            if !level.as_ref().is_ok_and(|level| !ask.command.is_known(*level)) {
+                // This node may have missed that, and the client asks another.
+                return AdminResponse::Failed(text.into());
+            }
+            outcomes[place] = Outcome::Done(vec![ReplyError::err(text).into()]);
+            continue;
         }
         // Without the system's chance there would be no connection.
         ask.command.draw(&mut || getrandom::u64().unwrap_or_default());

@@ -2,6 +2,7 @@
 
 use super::groups::{MOVE_PATIENCE, MOVE_PAUSE, ask_each, groups, sizes_at_once};
 use super::pages::{from_start, scan};
+use crate::actors::config;
 use crate::actors::redis::caller::Caller;
 use crate::actors::router::{Mode, Target, trouble_reply};
 use crate::database::stored;
@@ -24,7 +25,13 @@ pub(super) async fn all(caller: &Caller) -> Result<Reply, Reply> {
 pub(super) async fn database(caller: &Caller) -> Result<Reply, Reply> {
     let command = Command::FlushDatabase { database: caller.database };
     // Without it there is one database.
-    if !command.is_known(caller.router.level()) {
+    if !caller.router.has(&command).await {
+        // This node may have missed an upgrade, after which there are others.
+        let unsure =
+            |_| ReplyError::not_done("the config group does not say which databases there are");
+        if command.is_known(config::level(&caller.router).await.map_err(unsure)?) {
+            return Err(ReplyError::not_done("this node has not heard of the upgrade yet").into());
+        }
         return all(caller).await;
     }
     let passing = most_passed(caller).await?;

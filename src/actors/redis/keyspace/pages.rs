@@ -169,7 +169,7 @@ pub(in crate::actors::redis) async fn in_bucket(
         if next == 0 || found.len() == count as usize {
             return Ok(Reply::Array(found));
         }
-        // What it has looked at were keys of other databases, or expired ones.
+        // Many of those that it looks at may be of other databases.
         (page.cursor, page.count) = (next, KEYS_PAGE);
     }
 }
