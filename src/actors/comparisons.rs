@@ -1,4 +1,4 @@
-//! How far the replicas here are that are compared with others: by group, what was asked for last.
+//! How far the replicas here are that are compared with others: by group, what was asked for last, and before.
 
 use super::metrics;
 use crate::ids::{GroupId, Index};
@@ -12,7 +12,7 @@ use xxhash_rust::xxh3::xxh3_64;
 /// See the module's first lines.
 #[derive(Debug, Default)]
 pub(crate) struct Comparisons {
-    asked: Mutex<BTreeMap<GroupId, (u64, Comparison)>>,
+    asked: Mutex<BTreeMap<GroupId, Vec<(u64, Comparison)>>>,
     /// The newest table of the config group's replica here; never one that another node has told.
     table: Mutex<Option<Arc<Table>>>,
 }
@@ -36,7 +36,7 @@ impl Comparisons {
     /// How far the one of this name is.
     pub(crate) fn get(&self, group: GroupId, name: u64) -> Comparison {
         let known = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
-        let known = known.get(&group).filter(|(known, _)| *known == name);
+        let known = known.get(&group).into_iter().flatten().find(|(known, _)| *known == name);
         known.map_or(Comparison::Ahead, |(_, comparison)| comparison.clone())
     }
 
@@ -44,8 +44,31 @@ impl Comparisons {
         self.get(group, name) != Comparison::Ahead
     }
 
+    /// A new one ends that which is still being read.
     pub(crate) fn set(&self, group: GroupId, name: u64, comparison: Comparison) {
         let mut known = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
-        known.insert(group, (name, comparison));
+        let known = known.entry(group).or_default();
+        if let Some((_, own)) = known.iter_mut().find(|(known, _)| *known == name) {
+            *own = comparison;
+            return;
+        }
+        known.truncate(1);
+        if let Some((_, before @ Comparison::Reading)) = known.first_mut() {
+            *before = Comparison::Failed("another `verify` has taken its place".into());
+        }
+        known.insert(0, (name, comparison));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn who_was_displaced_is_told() {
+        let (all, group) = (Comparisons::default(), GroupId(1));
+        (1..=3).for_each(|name| all.set(group, name, Comparison::Reading));
+        let told = [1, 2, 3].map(|name| all.get(group, name));
+        assert!(matches!(told, [Comparison::Ahead, Comparison::Failed(_), Comparison::Reading]));
     }
 }

@@ -79,8 +79,9 @@ impl Savings {
         let found = lock(&self.0).get(&group).filter(|saving| saving.name == name).cloned();
         let Some(saving) = found else {
             // The entry that begins it may not have come this far.
-            let gone = SavedPiece::Failed("the node knows nothing of this backup any more".into());
-            return if number == 0 { SavedPiece::Unknown } else { gone };
+            let gone =
+                "the node has dropped this backup: another one has begun, or it has restarted";
+            return if number == 0 { SavedPiece::Unknown } else { SavedPiece::Failed(gone.into()) };
         };
         *lock(&saving.asked) = Instant::now();
         if let Some(plan) = plan {

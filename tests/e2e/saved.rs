@@ -171,11 +171,17 @@ fn a_backup_is_loaded_by_redis_and_by_any_cluster() {
 
     // A byte of the earlier one has changed: nothing is restored.
     let dump = first.join("dump.rdb");
-    let mut bytes = fs::read(&dump).expect("it reads");
-    let middle = bytes.len() / 2;
-    bytes[middle] ^= 1;
-    fs::write(&dump, bytes).expect("it writes");
-    let damaged = other.ctl(&["restore", "--replace", path(&second)]);
-    assert_eq!(damaged.status.code(), Some(2), "{}", text(&damaged));
-    assert!(text(&damaged).contains("damaged"), "{}", text(&damaged));
+    let whole = fs::read(&dump).expect("it reads");
+    for (place, flag) in [(whole.len() / 2, "--replace"), (whole.len() - 1, "--check")] {
+        let mut bytes = whole.clone();
+        bytes[place] ^= 1;
+        fs::write(&dump, bytes).expect("it writes");
+        let damaged = other.ctl(&["restore", flag, path(&second)]);
+        assert_eq!(damaged.status.code(), Some(2), "{}", text(&damaged));
+        assert!(text(&damaged).contains("damaged"), "{}", text(&damaged));
+    }
+    fs::remove_file(&dump).expect("it is there");
+    let third =
+        cluster.ctl(&["backup", path(&folder.path().join("third")), "--since", path(&second)]);
+    assert_eq!(third.status.code(), Some(2), "{}", text(&third));
 }

@@ -37,6 +37,7 @@ pub(crate) async fn run(reach: &Reach, backup: &Backup) -> Result<Answer, Troubl
     if base.as_ref().is_some_and(Chain::is_full) {
         return Err(Trouble::new("that backup needs too many others: take one without --since"));
     }
+    base.as_ref().map_or(Ok(()), Chain::look)?;
     let base = base.as_ref().map(Chain::newest);
     let seen = look(reach, ANSWER.min(reach.timeout)).await?;
     let cluster = seen.said.iter().find_map(|(_, status)| status.as_ref().ok()?.cluster);
@@ -45,7 +46,8 @@ pub(crate) async fn run(reach: &Reach, backup: &Backup) -> Result<Answer, Troubl
         return Err(Trouble::new("--since names the backup of another cluster"));
     }
     let known = base.map(|(_, base)| base.digests.clone()).unwrap_or_default();
-    let subject = (cluster.clone(), base.map(|(_, base)| base.checksum.clone()));
+    let subject =
+        (cluster.clone(), base.map(|(_, base)| format!("{} {}", base.checksum, base.taken)));
     let folder = Folder::begin(&backup.folder)?;
     let earlier = unfinished(reach, &folder, &subject, &known).await?;
     let goes_on = earlier.is_some();

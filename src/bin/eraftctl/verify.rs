@@ -255,8 +255,9 @@ impl Report {
         if let Some(entry) = self.entry
             && self.different.is_empty()
         {
+            let alone = if self.equal.len() == 1 { ", but no other copy was read" } else { "" };
             lines.push(format!(
-                "group {group}: the same on {} at {point} {entry}",
+                "group {group}: the same on {} at {point} {entry}{alone}",
                 names(&self.equal)
             ));
         }

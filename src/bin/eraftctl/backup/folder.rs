@@ -10,6 +10,7 @@ use eraft::shard::BucketRange;
 use std::collections::BTreeSet;
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Write};
+use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 const DUMP: &str = "dump.rdb";
@@ -143,10 +144,10 @@ pub(crate) struct Chain(Vec<(PathBuf, Manifest)>);
 impl Chain {
     /// Looks for all of them.
     pub(crate) fn open(dir: &Path) -> Result<Self, Trouble> {
-        let (mut found, mut next) = (Vec::new(), Some((dir.to_owned(), None::<String>)));
-        while let Some((dir, checksum)) = next.take() {
+        let (mut found, mut next) = (Vec::<(_, Manifest)>::new(), Some(dir.to_owned()));
+        while let Some(dir) = next.take() {
             let manifest = read(&dir)?;
-            if checksum.is_some_and(|checksum| checksum != manifest.checksum) {
+            if found.last().is_some_and(|(_, later)| !later.rests_on(&manifest)) {
                 return Err(Trouble::new(format!(
                     "{} is another backup than the one that is needed from there",
                     dir.display()
@@ -157,8 +158,7 @@ impl Chain {
             {
                 // Else the path would grow by `../NAME` with each, beyond what the system takes.
                 let earlier = dir.join(&since.dir);
-                let earlier = earlier.canonicalize().unwrap_or(earlier);
-                next = Some((earlier, Some(since.checksum.clone())));
+                next = Some(earlier.canonicalize().unwrap_or(earlier));
             }
             found.push((dir, manifest));
             if found.len() > CHAIN_MAX {
@@ -171,6 +171,11 @@ impl Chain {
     /// Whether one more could not be restored.
     pub(crate) fn is_full(&self) -> bool {
         self.0.len() == CHAIN_MAX
+    }
+
+    /// Looks whether all dump files are there, without reading them.
+    pub(super) fn look(&self) -> Result<(), Trouble> {
+        self.0.iter().try_for_each(|(dir, manifest)| open(&dir.join(DUMP), manifest).map(drop))
     }
 
     /// The one that was asked for.
@@ -223,17 +228,29 @@ pub(crate) fn check(chain: &Chain) -> Result<(), Trouble> {
     chain.0.iter().try_for_each(|(dir, manifest)| check_one(&dir.join(DUMP), manifest))
 }
 
-fn check_one(path: &Path, manifest: &Manifest) -> Result<(), Trouble> {
-    let damaged = || Trouble::new(format!("{} is damaged: take another", path.display()));
+fn damaged(path: &Path) -> Trouble {
+    Trouble::new(format!("{} is damaged: take another", path.display()))
+}
+
+/// A dump file, if it is as long as it was.
+fn open(path: &Path, manifest: &Manifest) -> Result<File, Trouble> {
     let file = File::open(path).map_err(trouble(path))?;
     if file.metadata().map_err(trouble(path))?.len() != manifest.bytes {
-        return Err(damaged());
+        return Err(damaged(path));
     }
+    Ok(file)
+}
+
+fn check_one(path: &Path, manifest: &Manifest) -> Result<(), Trouble> {
+    let (file, mut end) = (open(path, manifest)?, [0; size_of::<u64>()]);
     let mut progress = Progress::new(manifest.bytes);
     let told = format!("checking {}", path.display());
-    let sum = checksum(file, &mut |position| progress.tell(position, &told));
-    if hex(sum.map_err(trouble(path))?) != manifest.checksum {
-        return Err(damaged());
+    let sum = checksum(&file, &mut |position| progress.tell(position, &told));
+    let sum = sum.map_err(trouble(path))?;
+    let place = manifest.bytes.saturating_sub(end.len() as u64);
+    file.read_exact_at(&mut end, place).map_err(trouble(path))?;
+    if hex(sum) != manifest.checksum || end != sum.to_le_bytes() {
+        return Err(damaged(path));
     }
     Ok(())
 }
@@ -244,6 +261,19 @@ mod tests {
     use super::*;
     use std::collections::BTreeMap;
     use std::time::Duration;
+
+    #[test]
+    fn a_base_with_the_same_dump_and_other_keys_is_another_one() {
+        let manifest = |since: Option<Since>, digest| {
+            let digests = [(Bucket(1), digest), (Bucket(2), 7)].into();
+            Manifest::new(String::new(), Duration::ZERO, (0, 0, 0), since, digests)
+        };
+        let since =
+            |buckets: &str| Since { dir: "..".into(), checksum: hex(0), buckets: buckets.into() };
+        assert!(manifest(Some(since("1-2")), 5).rests_on(&manifest(None, 5)));
+        assert!(manifest(Some(since("2")), 5).rests_on(&manifest(None, 6)));
+        assert!(!manifest(Some(since("1-2")), 5).rests_on(&manifest(None, 6)));
+    }
 
     #[test]
     fn the_longest_chain_is_found_whatever_its_names() {

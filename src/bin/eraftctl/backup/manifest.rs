@@ -1,7 +1,9 @@
 //! What a backup has, beside its dump file: `manifest.json`. It is written last, so a folder without it is no backup.
 
+use crate::words::ranges;
 use eraft::ids::Bucket;
 use eraft::report::history::utc;
+use eraft::shard::BucketRange;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -72,6 +74,16 @@ impl Manifest {
     /// It is of a version that is known.
     pub(super) fn is_known(&self) -> bool {
         self.format == FORMAT
+    }
+
+    /// Whether that is the one which has the rest of its keys. Its checksum does not tell: all backups in which
+    /// nothing had changed have the same dump file.
+    pub(super) fn rests_on(&self, base: &Self) -> bool {
+        let Some(since) = &self.since else { return false };
+        let is_same = |bucket| self.digests.get(&bucket) == base.digests.get(&bucket);
+        since.checksum == base.checksum
+            && ranges(&since.buckets)
+                .is_ok_and(|all| all.0.into_iter().flat_map(BucketRange::buckets).all(is_same))
     }
 
     /// What a person or a script wants to know of it.

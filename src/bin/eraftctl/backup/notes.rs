@@ -8,7 +8,7 @@ use eraft::ids::{Bucket, GroupId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// What a backup is of: the cluster's id, and the checksum of the backup that `--since` names.
+/// What a backup is of: the cluster's id, and the checksum and the moment of the backup that `--since` names.
 pub(super) type Subject = (String, Option<String>);
 
 /// One line.
