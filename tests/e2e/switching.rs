@@ -117,6 +117,24 @@ fn a_running_redis_is_followed_until_the_application_switches() {
 }
 
 #[test]
+fn a_huge_value_that_goes_again_ends_nothing_and_a_refusal_counts_though_nobody_reads() {
+    let Some(redis) = Redis::start_with(&AT_ONCE) else { return };
+    let (cluster, mut theirs) = (Cluster::start_plain(gate::half()), client(&redis.address));
+    let (mut import, _) = follow(&cluster, &redis);
+    assert!(theirs.command(&["SET", "huge", &"v".repeat(66 << 20)]).is_ok());
+    for line in ["DEL huge", "FLUSHDB", "SET last 1"] {
+        theirs.line(line);
+    }
+    // As Ctrl-C ends a `tee`.
+    drop(import.stdout.take());
+    process::signal(import.id(), Signal::SIGINT);
+    let output = import.wait_with_output().expect("it ends");
+    assert_eq!(output.status.code(), Some(2), "{}", text(&output));
+    assert!(text(&output).contains(": 1 commands were refused"), "{}", text(&output));
+    says(&mut cluster.client(1), "KEYS *", r#"["last"]"#);
+}
+
+#[test]
 fn a_counted_hyperloglog_is_the_same_and_the_redis_writes_no_file() {
     let Some(redis) = Redis::start_with(&AT_ONCE) else { return };
     let mut theirs = client(&redis.address);

@@ -51,14 +51,27 @@ pub(crate) fn say(text: &str) {
 /// Prints a text, and the end of the line. Programs get it as it is; people what a terminal can
 /// show.
 pub(crate) fn print(text: impl AsRef<[u8]>) -> Result<(), Trouble> {
+    match write_line(text.as_ref()) {
+        // The exit code still has to tell what came of the command: Ctrl-C also ends a `| tee`.
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Ok(()),
+        written => said(written),
+    }
+}
+
+/// The same for a command that only prints, again and again: it exits when its reader has gone.
+pub(crate) fn print_next(text: impl AsRef<[u8]>) -> Result<(), Trouble> {
+    said(write_line(text.as_ref()))
+}
+
+fn write_line(text: &[u8]) -> io::Result<()> {
     let mut out = io::stdout().lock();
-    let written = if out.is_terminal() {
-        out.write_all(printable(text.as_ref(), Lines::Kept).as_bytes())
+    if out.is_terminal() {
+        out.write_all(printable(text, Lines::Kept).as_bytes())?;
     } else {
-        out.write_all(text.as_ref())
-    };
-    let written = written.and_then(|()| out.write_all(b"\n"));
-    said(written.and_then(|()| out.flush()))
+        out.write_all(text)?;
+    }
+    out.write_all(b"\n")?;
+    out.flush()
 }
 
 /// Prints one JSON document.

@@ -29,7 +29,7 @@ use compare::compare;
 use eraft::client::Client;
 use eraft::database::split;
 use eraft::kv::{Command, ReplyError};
-use eraft::limits::{BUCKETS, VALUE_BYTES_MAX};
+use eraft::limits::BUCKETS;
 use eraft::net::resp::{Decoder, Limits};
 use eraft::report::table::bytes;
 use eraft::shard::Bounds;
@@ -46,8 +46,11 @@ use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, sleep};
+use upstream::Upstream;
 
 const CHUNK_BYTES: usize = 256 * 1024;
+/// Of one command that a Redis sends: what it takes from a client (`client-query-buffer-limit`).
+const SENT_BYTES_MAX: usize = 1024 * 1024 * 1024;
 /// Between two looks whether more has come.
 const PAUSE: Duration = Duration::from_millis(2);
 /// How often it is said how far it is.
@@ -79,6 +82,12 @@ pub(crate) async fn run(
         say(
             "this Redis is a replica: only what has reached it when the import is ended comes here. Before that, \
              compare `master_repl_offset` in its INFO with its master's",
+        );
+    }
+    let own = address.clone();
+    if let Ok(Ok(true)) = spawn_blocking(move || Upstream::connect(&own)?.is_shard()).await {
+        say(
+            "this Redis is one shard of a Redis Cluster: only its keys come here. Import each of the others too",
         );
     }
     let received = Arc::new(Received {
@@ -114,7 +123,11 @@ pub(crate) async fn run(
         received: received.clone(),
         stream: Stream::new(has_one_group, database),
         lapses: std::mem::take(&mut lapses.lock().expect("who held it has ended well")),
-        decoder: Decoder::new(Limits { bulk_bytes_max: VALUE_BYTES_MAX, ..Limits::default() }),
+        decoder: Decoder::new(Limits {
+            bulk_bytes_max: SENT_BYTES_MAX,
+            request_bytes_max: SENT_BYTES_MAX,
+            ..Limits::default()
+        }),
         buffer: BytesMut::new(),
         taken: 0,
         commands: 0,
@@ -352,13 +365,9 @@ impl Following {
         let (sender, mut rounds) = mpsc::channel::<Round>(1);
         let take = move |round| sender.blocking_send(round).is_ok();
         let copying = spawn_blocking(move || copy::copy(&address, &keys, take));
-        while let Some(mut round) = rounds.recv().await {
+        while let Some(round) = rounds.recv().await {
             progress.tell(done, "keys are copied anew");
             done += round.len() as u64;
-            // No request could carry them.
-            for command in round.extract_if(.., |command| command.bytes() > VALUE_BYTES_MAX) {
-                self.refuse(&named(&command), &ReplyError::value_too_large(VALUE_BYTES_MAX as u64));
-            }
             for (command, error) in carry(&self.client, round).await?.fates {
                 if let Some(error) = error {
                     self.refuse(&named(&command), &error);

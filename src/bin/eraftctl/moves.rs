@@ -1,6 +1,6 @@
 //! `moves` and `watch`: how far the moves of buckets are.
 
-use crate::answer::{Answer, Trouble, print, print_json, say};
+use crate::answer::{Answer, Trouble, print, print_json, print_next, say};
 use crate::reach::{Reach, newest};
 use crate::wait::statuses;
 use eraft::client::Client;
@@ -37,9 +37,9 @@ pub(crate) async fn watch(reach: &Reach) -> Result<Answer, Trouble> {
             Some(bars) => bars.show(&document),
             None if reach.json => {
                 let line = serde_json::to_string(&document);
-                print(line.map_err(|error| Trouble::new(format!("cannot print: {error}")))?)?;
+                print_next(line.map_err(|error| Trouble::new(format!("cannot print: {error}")))?)?;
             }
-            None => print(text(&document))?,
+            None => print_next(text(&document))?,
         }
         if document.moves.is_empty() && document.pending.is_empty() {
             if bars.is_some() {

@@ -5,7 +5,9 @@
 use super::stream::{Round, Stream, as_one};
 use crate::answer::Trouble;
 use eraft::client::{Client, ClientError};
+use eraft::kv::parse::COMMAND_BYTES_MAX;
 use eraft::kv::{Command, Reply, ReplyError};
+use eraft::limits::VALUE_BYTES_MAX;
 use std::collections::{BTreeSet, VecDeque};
 
 /// So often in a row commands are sent again of which none was taken: others fill the entries that they get into.
@@ -25,7 +27,11 @@ pub(super) struct Carried {
 
 pub(super) async fn carry(client: &Client, round: Round) -> Result<Carried, Trouble> {
     let (mut carried, mut rounds) = (Carried::default(), VecDeque::from([round]));
-    while let Some(round) = rounds.pop_front() {
+    while let Some(mut round) = rounds.pop_front() {
+        // No request could carry them.
+        let too_large = || Some(ReplyError::value_too_large(VALUE_BYTES_MAX as u64));
+        let large = round.extract_if(.., |command| command.bytes() > COMMAND_BYTES_MAX);
+        carried.fates.extend(large.map(|command| (command, too_large())));
         for (result, command) in client.execute_all(round.clone()).await.into_iter().zip(round) {
             let commands = match command {
                 Command::Together { commands, .. } => commands,

@@ -32,7 +32,7 @@ pub(super) async fn compare(
 ) -> Result<(String, Vec<Bytes>), Trouble> {
     let blocking = |error: tokio::task::JoinError| Trouble::new(error.to_string());
     let own = address.clone();
-    let mut redis = spawn_blocking(move || Upstream::connect(&own)).await.map_err(blocking)??;
+    let mut redis = spawn_blocking(move || Upstream::for_keys(&own)).await.map_err(blocking)??;
     let (mut same, mut large, mut different) = (0_u64, 0_u64, Vec::new());
     for database in 0..DATABASES {
         let mut cursor = Bytes::from_static(b"0");

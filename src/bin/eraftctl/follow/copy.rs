@@ -21,7 +21,7 @@ pub(super) fn copy(
     keys: &[Bytes],
     mut take: impl FnMut(Vec<Command>) -> bool,
 ) -> Result<(), Trouble> {
-    let mut redis = Upstream::connect(address)?;
+    let mut redis = Upstream::for_keys(address)?;
     for keys in keys.chunk_by(|one, other| split(one).0 == split(other).0) {
         redis.ask(&[b"SELECT", split(&keys[0]).0.to_string().as_bytes()])?;
         for keys in keys.chunks(KEYS_MAX) {

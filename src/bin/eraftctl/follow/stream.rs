@@ -10,6 +10,7 @@ use eraft::ids::Bucket;
 use eraft::kv::functions::FunctionCommand;
 use eraft::kv::parse::{Parsed, Split, across, chosen, parse, resolve};
 use eraft::kv::{Command, ReplyError, ScriptCommand};
+use eraft::limits::VALUE_BYTES_MAX;
 use std::collections::BTreeMap;
 
 /// A round has at most so many commands: what goes together has one budget of work.
@@ -111,6 +112,10 @@ impl Stream {
             return;
         }
         let bytes = commands.iter().map(Command::bytes).sum::<usize>();
+        // No request could carry them together.
+        if bytes > VALUE_BYTES_MAX && commands.len() > 1 {
+            return commands.into_iter().for_each(|command| self.add(vec![command]));
+        }
         if self.count + commands.len() > COMMANDS_MAX || self.bytes + bytes > ROUND_BYTES {
             self.end_round();
         }
@@ -189,6 +194,12 @@ mod tests {
         let many: Vec<String> = (0..3_000).map(|n| format!("SET {n} v")).collect();
         let many: Vec<&str> = many.iter().map(String::as_str).collect();
         assert_eq!(rounds(&many).len(), 12);
+    }
+
+    #[test]
+    fn a_transaction_that_no_request_could_carry_goes_in_parts() {
+        let set = format!("SET a {}", "v".repeat(VALUE_BYTES_MAX / 2));
+        assert_eq!(rounds(&["MULTI", &set, &set, "INCR a", "EXEC"]), [[1], [1], [1]]);
     }
 
     #[test]

@@ -54,6 +54,23 @@ impl Upstream {
         Ok(upstream)
     }
 
+    /// One on which keys can be read: a replica in a Redis Cluster sends others to its master.
+    pub(super) fn for_keys(address: &Address) -> Result<Self, Trouble> {
+        let mut upstream = Self::connect(address)?;
+        if upstream.is_shard()? {
+            // A master does without it, so its user need not have the right.
+            upstream.send(&[b"READONLY"])?;
+            upstream.receive()?;
+        }
+        Ok(upstream)
+    }
+
+    /// Whether it is a node of a Redis Cluster.
+    pub(super) fn is_shard(&mut self) -> Result<bool, Trouble> {
+        let Reply::Bulk(info) = self.ask(&[b"INFO", b"cluster"])? else { return Ok(false) };
+        Ok(String::from_utf8_lossy(&info).contains("cluster_enabled:1"))
+    }
+
     pub(super) fn trouble(&self, why: impl std::fmt::Display) -> Trouble {
         Trouble::new(format!("{}: {why}", self.name))
     }

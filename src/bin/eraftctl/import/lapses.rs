@@ -35,6 +35,12 @@ fn name(key: &[u8], what: Fleeting) -> u64 {
     xxh3_64_with_seed(key, what as u64)
 }
 
+/// Whether it is a SORT of which any key may have been an input.
+fn reads_by_pattern(command: &Command) -> bool {
+    let Command::Words(words) = command else { return false };
+    words.spec().name == "sort" && words.as_slice()[2..].iter().any(|word| word.contains(&b'*'))
+}
+
 /// This machine's time, milliseconds.
 pub(crate) fn now() -> i64 {
     let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
@@ -60,6 +66,10 @@ impl Lapses {
                 expiry: Expiry::Clear | Expiry::Set(_),
                 ..
             } => keys.iter().for_each(|key| self.forget(key)),
+            // Its target is the last.
+            _ if reads_by_pattern(command) => {
+                self.lapsed.extend(keys.last().map(|key| Bytes::copy_from_slice(key)));
+            }
             _ => self.join(&keys, ended),
         }
         let Some(key) = keys.first() else { return };
@@ -161,6 +171,7 @@ mod tests {
         assert_eq!(lapsed(&["1 SET k v PX 4000", "6 PERSIST k"]), ["k"]);
         assert_eq!(lapsed(&["1 RENAME dumped k", "6 APPEND k x"]), ["k"]);
         assert_eq!(lapsed(&["6 SUNIONSTORE k dumped", "6 DEL dumped"]), ["k"]);
+        assert_eq!(lapsed(&["6 SORT l GET dump* STORE k", "6 SORT m STORE n"]), ["k"]);
         assert_eq!(lapsed(&["1 HPEXPIREAT h 5000 FIELDS 1 f", "6 HPERSIST h FIELDS 1 f"]), ["h"]);
     }
 
