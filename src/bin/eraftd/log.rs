@@ -64,11 +64,13 @@ pub(crate) fn start(filter: &str, format: Format) -> Result<Box<dyn LogFilter>, 
 
 /// The filter, and a word of it that would have silenced the log. That keeps no node from starting.
 fn at_start(given: &str) -> Result<(Targets, Option<&str>), Trouble> {
-    let given = if given.trim().is_empty() { DEFAULT } else { given };
-    let filter: Targets = given.parse().map_err(|error| {
+    // An empty part would be taken for the level `error`.
+    let parts = Vec::from_iter(given.split(',').map(str::trim).filter(|part| !part.is_empty()));
+    let parts = if parts.is_empty() { vec![DEFAULT] } else { parts };
+    let filter: Targets = parts.join(",").parse().map_err(|error| {
         Trouble::new(format!("--log {given:?} is no filter ({error}); try \"info\" or \"debug\""))
     })?;
-    let mistyped = given.split(',').find(|part| !has_level(part) && !part.starts_with("eraft"));
+    let mistyped = parts.into_iter().find(|part| !has_level(part) && !part.starts_with("eraft"));
     Ok(match mistyped.filter(|_| filter.default_level().is_none()) {
         Some(word) => (filter.with_default(LevelFilter::INFO), Some(word)),
         None => (filter, None),
@@ -179,6 +181,8 @@ mod tests {
     fn no_slip_silences_the_log() {
         for (given, level, mistyped) in [
             ("", Some(LevelFilter::INFO), None),
+            ("warn,", Some(LevelFilter::WARN), None),
+            ("eraft::raft=debug, info,,", Some(LevelFilter::INFO), None),
             ("warning", Some(LevelFilter::INFO), Some("warning")),
             ("eraft::raft=debug,debgu", Some(LevelFilter::INFO), Some("debgu")),
             ("warn,quinn", Some(LevelFilter::WARN), None),

@@ -61,6 +61,16 @@ pub(crate) fn run(arguments: RunArguments, filter: Option<String>) -> Result<(),
     for name in variables.filter(|name| is_unread(name)) {
         tracing::warn!("{name} is set and means nothing: `eraftd run --help` has the names");
     }
+    for (flag, password) in [
+        ("--requirepass", &config.requirepass),
+        ("--dashboard-password", &config.dashboard_password),
+        ("--dashboard-viewer-password", &config.dashboard_viewer_password),
+    ] {
+        // As `echo` and editors leave it in a secret. Clients that read the same one send it too.
+        if password.as_ref().is_some_and(|it| it.ends_with(['\r', '\n'])) {
+            tracing::warn!("{flag} ends with a line break, which counts as a part of it");
+        }
+    }
     let pid_file = config.pid_file.clone();
     let settings = settings::check(config)?;
     eraft::store::home::Home::make_room(&settings.data_dir);
