@@ -79,8 +79,8 @@ impl Savings {
         let found = lock(&self.0).get(&group).filter(|saving| saving.name == name).cloned();
         let Some(saving) = found else {
             // The entry that begins it may not have come this far.
-            let gone =
-                "the node has dropped this backup: another one has begun, or it has restarted";
+            let gone = "the node has dropped this backup: it has restarted, was not asked for five \
+                        minutes, or another one has begun";
             return if number == 0 { SavedPiece::Unknown } else { SavedPiece::Failed(gone.into()) };
         };
         *lock(&saving.asked) = Instant::now();

@@ -17,21 +17,25 @@
 //! Files are replaced by writing a new one, syncing it, renaming it, and syncing the directory. All of it is
 //! readable by its owner alone.
 
+mod error;
+mod files;
 mod identity;
 
-use super::private;
+use super::private::{self, LOST};
 use crate::age::{Boots, Memory};
 use crate::codec;
 use crate::ids::{ClusterId, GroupId, NodeId};
 use crate::limits;
-use crate::shard::{InitPlan, LEVEL_NEWEST, Table};
+use crate::shard::{InitPlan, Table};
+pub use error::HomeError;
+use files::{read, write, write_bytes};
 pub use identity::HomeIdentity;
 use nix::fcntl::{Flock, FlockArg};
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use std::ffi::OsString;
 use std::fs::{self, File};
-use std::io::{self, Write};
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
@@ -40,64 +44,9 @@ const NAMES: [&str; 11] = [
     "LOCK", "identity", "cluster", "table", "ages", "boots", "suspects", "leases", "reserve",
     "log", "state",
 ];
-/// In the root of a file system; it is root's.
-const LOST: &str = "lost+found";
 
 /// With more free bytes than these the reserve is made.
 pub const RESERVE_FROM_BYTES: u64 = limits::DISK_LOW_BYTES + 2 * limits::DISK_RESERVE_BYTES;
-
-/// Why a data directory cannot be used.
-#[derive(Debug, thiserror::Error)]
-pub enum HomeError {
-    /// The directory cannot be made, read or written.
-    #[error("cannot use the data directory {path}: {error} (is it there, writable, and not full?)")]
-    Io {
-        /// The file or directory.
-        path: PathBuf,
-        /// What the system says.
-        error: io::Error,
-    },
-    /// Something else lives where the node would.
-    #[error("{0} is not empty, and of no node; give this one a data directory of its own")]
-    Taken(PathBuf),
-    /// Another process holds it.
-    #[error("the data directory {0} is in use by another process; stop that one first")]
-    InUse(PathBuf),
-    /// It was made by another node.
-    #[error(
-        "the data directory {path} belongs to node {found}, but this process was started as node \
-         {wanted}; check --node-id and --data-dir"
-    )]
-    OtherNode {
-        /// The directory.
-        path: PathBuf,
-        /// Whose it is.
-        found: NodeId,
-        /// Who we are.
-        wanted: NodeId,
-    },
-    /// Its cluster was upgraded by a later program.
-    #[error(
-        "the data directory {path} is of feature level {level}, and this program knows levels up \
-         to {LEVEL_NEWEST}; start the newer program"
-    )]
-    Newer {
-        /// The directory.
-        path: PathBuf,
-        /// The level.
-        level: u32,
-    },
-    /// A file in it makes no sense.
-    #[error(
-        "{path} is damaged ({error}); restore it, or give this node an empty directory and a new id"
-    )]
-    Damaged {
-        /// The file.
-        path: PathBuf,
-        /// What is wrong.
-        error: String,
-    },
-}
 
 /// An open data directory; closing it gives the lock back.
 ///
@@ -350,8 +299,10 @@ fn of_others(dir: &Path) -> Option<PathBuf> {
     if dir.join("LOCK").exists() || dir.join("identity").exists() {
         return None;
     }
+    // New volumes come with such things.
+    let counts = |name: OsString| name != LOST && !name.as_encoded_bytes().starts_with(b".");
     let is_filled = |folder: &PathBuf| {
-        fs::read_dir(folder).into_iter().flatten().flatten().any(|it| it.file_name() != LOST)
+        fs::read_dir(folder).into_iter().flatten().flatten().any(|it| counts(it.file_name()))
     };
     ["log", "state"].map(|name| dir.join(name)).into_iter().find(is_filled)
 }
@@ -378,34 +329,6 @@ pub fn free_bytes(path: &Path) -> u64 {
         .map_or(0, |stat| stat.blocks_available().saturating_mul(stat.fragment_size()))
 }
 
-fn read<T: for<'a> Deserialize<'a>>(path: &Path) -> Result<Option<T>, HomeError> {
-    let text = match fs::read(path) {
-        Ok(text) => text,
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(HomeError::Io { path: path.to_owned(), error }),
-    };
-    serde_json::from_slice(&text)
-        .map(Some)
-        .map_err(|error| HomeError::Damaged { path: path.to_owned(), error: error.to_string() })
-}
-
-fn write<T: Serialize>(dir: &Path, name: &str, value: &T) -> Result<(), HomeError> {
-    write_bytes(dir, name, &serde_json::to_vec_pretty(value).expect("our own types are JSON"))
-}
-
-fn write_bytes(dir: &Path, name: &str, text: &[u8]) -> Result<(), HomeError> {
-    let path = dir.join(name);
-    let fresh = dir.join(format!("{name}.new"));
-    let written = (|| {
-        let mut file = private::options().create(true).truncate(true).open(&fresh)?;
-        file.write_all(text)?;
-        file.sync_all()?;
-        fs::rename(&fresh, &path)?;
-        File::open(dir)?.sync_all()
-    })();
-    written.map_err(|error| HomeError::Io { path, error })
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -414,6 +337,7 @@ mod tests {
     fn the_log_of_another_program_is_left_alone() {
         let dir = tempfile::tempdir().unwrap();
         fs::create_dir_all(dir.path().join("state").join(LOST)).unwrap();
+        fs::create_dir_all(dir.path().join("log/.snapshot")).unwrap();
         fs::create_dir_all(dir.path().join("log/web")).unwrap();
         assert!(matches!(Home::open(dir.path(), NodeId(1)), Err(HomeError::Taken(_))));
         fs::remove_dir(dir.path().join("log/web")).unwrap();

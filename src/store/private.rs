@@ -10,6 +10,8 @@ use std::path::Path;
 
 /// What others may do with a file, as bits of its mode.
 const OTHERS: u32 = 0o077;
+/// In the root of a file system; it is root's.
+pub(super) const LOST: &str = "lost+found";
 
 /// Makes a folder, and those above it that are missing.
 ///
@@ -36,7 +38,7 @@ pub fn close(path: &Path) -> io::Result<()> {
     if about.is_dir() {
         for entry in fs::read_dir(path)? {
             let entry = entry?;
-            if !entry.file_type()?.is_symlink() {
+            if !entry.file_type()?.is_symlink() && entry.file_name() != LOST {
                 close(&entry.path())?;
             }
         }
@@ -68,7 +70,10 @@ mod tests {
             fs::set_permissions(at(name), Permissions::from_mode(0o664)).unwrap();
         }
         std::os::unix::fs::symlink(at("others"), at("old/link")).unwrap();
+        fs::create_dir(at("old/lost+found")).unwrap();
+        fs::set_permissions(at("old/lost+found"), Permissions::from_mode(0o755)).unwrap();
         close(&at("old")).unwrap();
+        assert_eq!(mode("old/lost+found"), 0o755);
         assert_eq!((mode("old"), mode("old/er"), mode("old/er/file")), (0o700, 0o700, 0o600));
         assert_eq!(mode("others"), 0o664);
     }

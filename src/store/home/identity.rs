@@ -3,7 +3,8 @@
 //! Peers keep an earlier program out of an upgraded cluster, but not if all nodes go back to it together. The first
 //! release would then serve the rows that it can read, and to anybody, for it knows no users.
 
-use super::{HomeError, read, write};
+use super::error::HomeError;
+use super::files::{read, write};
 use crate::ids::{Incarnation, NodeId};
 use crate::shard::LEVEL_NEWEST;
 use serde::{Deserialize, Serialize};
