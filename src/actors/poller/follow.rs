@@ -409,7 +409,17 @@ impl Follow {
         let transfers = LeaderPlan::new(table, &alive, &all.collect()).transfers(told.leaders);
         let own = transfers.into_iter().filter(|transfer| transfer.from == told.node);
         let own: Vec<_> = own.filter(|transfer| !self.kept.stays(transfer.group)).collect();
-        self.settled = own.is_empty().then_some(now);
+        // The lead will go there in a moment. Who got it before would take it for one that a person has moved.
+        let is_coming = |node: &NodeId| {
+            told.connected.contains(node)
+                && !alive.contains(node)
+                && !now.slow.contains(node)
+                && !told.health.is_lost(*node)
+        };
+        let waits = |group| !told.health.slow && is_coming(&table.groups[group].preferred_leader);
+        let is_settled = own.is_empty();
+        let own: Vec<_> = own.iter().filter(|transfer| !waits(&transfer.group)).collect();
+        self.settled = is_settled.then_some(now);
         let now = told.now;
         self.handed.retain(|_, (last, _)| now.since(*last) < TRANSFERS_FORGOTTEN_MILLIS);
         let is_due = |group: &GroupId| {

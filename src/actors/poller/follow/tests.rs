@@ -349,6 +349,24 @@ fn leads_go_where_they_belong_once_that_node_is_well() {
 }
 
 #[test]
+fn a_lead_goes_to_no_third_node_while_its_own_is_about_to_be_well() {
+    let (table, group, replicas) = (table(), GroupId(2), all(0..3, WELL));
+    let (preferred, peers) = (table.groups[&group].preferred_leader, [NodeId(2), NodeId(3)]);
+    let third = peers.into_iter().find(|node| *node != preferred).unwrap();
+    // This node leads all the data, and the third is known to live.
+    let leaders =
+        BTreeMap::from([(GroupId::CONFIG, third), (GroupId(1), NodeId(1)), (group, NodeId(1))]);
+    let goes = |peers: &[NodeId]| {
+        let mut follow = Follow::default();
+        follow.learn(table.clone());
+        follow
+            .step(&told(2_000, peers, &leaders, &replicas))
+            .contains(&Step::Transfer(group, third))
+    };
+    assert_eq!([goes(&[third]), goes(&peers)], [true, false]);
+}
+
+#[test]
 fn a_lead_that_does_not_go_over_is_left_in_peace() {
     let replicas = all(0..3, WELL);
     let mut follow = Follow::default();
