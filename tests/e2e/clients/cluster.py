@@ -27,7 +27,7 @@ for protocol in (2, 3):
     assert r.keyslot(p + "n") == r.cluster_keyslot(p + "n")
 
     # Summed and collected over the primaries by the client.
-    assert r.dbsize() >= 353
+    assert r.dbsize(target_nodes=RedisCluster.PRIMARIES) >= 353
     assert len(set(r.scan_iter(match=p + "m*", count=500))) == 50
 
     pipe = r.pipeline()
