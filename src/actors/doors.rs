@@ -1,5 +1,6 @@
 //! How the Redis ports of a node that stops close: first nobody new is let in, then everybody is let go,
-//! each between two commands. Whoever was let go and connects again at once finds another node.
+//! each between two commands: at once if it has sent all, else after a grace. Whoever was let go and connects again
+//! at once finds another node.
 
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
@@ -12,7 +13,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 const LISTENERS: Duration = Duration::from_secs(1);
 /// How long the rest of a pipeline or a transaction is still taken from a client.
 const GRACE: Duration = Duration::from_millis(1_500);
-/// No connection is cut off before this time: [`GRACE`], and the half second for which it lingers then.
+/// No connection is cut off before this time: a little more than [`GRACE`] and the half second for which it lingers.
 const CONNECTIONS: Duration = Duration::from_millis(2_250);
 
 /// See the module's first lines.

@@ -157,6 +157,7 @@ impl Table {
         std::mem::take(&mut self.readers)
     }
 
+    /// Tells each client which of these keys it has read, as far as there is room.
     fn name(&self, readers: &BTreeMap<Bytes, BTreeSet<u64>>) {
         let (mut named, mut bytes) = (BTreeMap::<u64, Vec<Bytes>>::new(), 0);
         for (key, id) in readers.iter().flat_map(|(key, ids)| ids.iter().map(move |id| (key, id))) {

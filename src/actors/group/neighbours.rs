@@ -8,6 +8,8 @@
 //! disk is not (the core does, see [`Raft::set_unfit`]); one whose disk is stuck steps down if the others can
 //! go on, as nobody may have everything while clients write. As long as a disk is slow or full, no lead is
 //! brought back to it.
+//!
+//! Full disks also decide whether a group takes writes (`lacks_room`), and what a follower takes (`admit`).
 
 use super::payload::PayloadKind;
 use crate::actors::liveness::{Health, PeerHealth, PeerState};

@@ -9,8 +9,8 @@ use crate::shard::{ConfigPayload, ConfigRequest};
 use crate::time::UnixMillis;
 use bytes::Bytes;
 
-/// What a leader whose disk is nearly full has on its way, bytes: it stays below the largest append that replicas
-/// with fuller disks take (`LITTLE_BYTES` of the GC worker), or deletes would wait behind it for ever.
+/// What the leader of a group without room has on its way, bytes, unless one unit is larger. It stays below the
+/// largest append of any kind that replicas with fuller disks take (`LITTLE_BYTES` of the GC worker).
 pub(super) const LOW_DISK_BYTES_MAX: usize = 60 * 1024;
 
 /// Which state machine a group has.

@@ -29,7 +29,7 @@ impl Stops {
     }
 }
 
-/// Until it is over they end the process at once: what a start does to the disk survives a crash.
+/// While a node starts, they end the process at once: what a start does to the disk survives a crash.
 pub(super) struct Starting {
     _is_over: oneshot::Sender<()>,
     later: Stops,

@@ -1,4 +1,5 @@
-//! FUNCTION: one group decides, and all others have a change before its client hears of it.
+//! FUNCTION: one group decides, and all others have a change before its client hears of it. What a node
+//! leaves half done is ended by `catch_up`, one of the chores.
 
 use super::caller::Caller;
 use crate::actors::beat;
