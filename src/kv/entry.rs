@@ -21,7 +21,7 @@ use serde::de::DeserializeOwned;
 
 /// The version of the entries of a feature level, and of later ones up to the next line. All replicas know that level,
 /// and carry commands out as it says.
-const VERSIONS: [(u8, u32); 20] = [
+const VERSIONS: [(u8, u32); 21] = [
     (2, 1),
     (3, 4),
     (4, 5),
@@ -42,6 +42,7 @@ const VERSIONS: [(u8, u32); 20] = [
     (19, 22),
     (20, 23),
     (21, 24),
+    (22, 25),
 ];
 const NEWEST: u8 = VERSIONS[VERSIONS.len() - 1].0;
 const COMMAND: u8 = 0;

@@ -54,7 +54,7 @@ pub use machine::{
 };
 pub use pubsub::{News, Question, SAID_LEVEL, Said, Topic};
 pub use reply::{Redirect, Reply, ReplyError};
-pub use session::{SessionLimits, SessionRef, kept_bytes, refused_by_time};
+pub use session::{BY_TIME, SessionLimits, SessionRef, kept_bytes, refused_by_time};
 pub use trace::{Trace, surely_changes};
 pub use whole::ClusterWide;
 pub use words::Words;

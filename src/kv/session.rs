@@ -6,16 +6,24 @@
 //! table is bounded: when it is full, new requests are refused as "not done" rather than old ones
 //! forgotten. Sessions are replicated state; they are judged by replicated time alone.
 
+mod kept;
 mod moved;
+mod stored;
 
 use super::reply::{Reply, ReplyError};
 use crate::ids::Bucket;
 use crate::limits;
 use crate::time::UnixMillis;
+use kept::Kept;
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+
+/// From this feature level on a request for which later ones wait is let in where there is no room.
+const OVERDRAFT_LEVEL: u32 = 25;
+/// Such requests may bring all replies to so many times their bound.
+const OVERDRAFT: u64 = 3;
 
 /// Names a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,7 +66,7 @@ impl SessionRef {
 }
 
 /// What comes before the group's time where a request is refused because of it.
-const BY_TIME: &str = " by the group's time, ";
+pub const BY_TIME: &str = " by the group's time, ";
 
 /// The group's time, if this refuses a request because of it: the request expires too early or too
 /// late, and this copy of it was not carried out.
@@ -82,20 +90,13 @@ pub struct SessionLimits {
 
 /// One client's replies.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Session {
+struct Session {
     /// Requests below this are answered.
     low: u64,
     /// The latest expiry of all its requests: after it none of them may be applied.
     expires: UnixMillis,
+    #[serde(serialize_with = "kept::small_replies")]
     replies: BTreeMap<u64, Kept>,
-}
-
-/// A reply that is kept.
-#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
-struct Kept {
-    /// The bucket that was written to, with which the reply moves; `None` of a command for all of them.
-    bucket: Option<Bucket>,
-    reply: Reply,
 }
 
 /// What is to be done with a request.
@@ -116,6 +117,8 @@ pub(super) struct Sessions {
     by_expiry: BTreeSet<(UnixMillis, u64)>,
     bytes: u64,
     dirty: BTreeSet<u64>,
+    /// Clients and numbers of the replies whose own rows have to be written or removed.
+    dirty_replies: BTreeSet<(u64, u64)>,
     /// What [`Session::acknowledged_by`] said last, of which client and number, unless a session has changed since.
     /// Thousands of commands that are refused in a row ask the same.
     counted: Cell<Option<(Asked, (u64, u64))>>,
@@ -124,8 +127,8 @@ pub(super) struct Sessions {
 /// What was counted is no part of the state.
 impl fmt::Debug for Sessions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { sessions, by_expiry, bytes, dirty, counted: _ } = self;
-        (sessions, by_expiry, bytes, dirty).fmt(f)
+        let Self { sessions, by_expiry, bytes, dirty, dirty_replies, counted: _ } = self;
+        (sessions, by_expiry, bytes, dirty, dirty_replies).fmt(f)
     }
 }
 
@@ -140,19 +143,13 @@ impl Sessions {
         self.sessions.len()
     }
 
-    /// Puts back what was stored.
-    pub(super) fn restore(&mut self, client: u64, session: Session) {
-        self.bytes += session.bytes();
-        self.by_expiry.insert((session.expires, client));
-        self.sessions.insert(client, session);
-    }
-
     /// Judges a request at this replicated time.
     pub(super) fn judge(
         &self,
         request: SessionRef,
         time: UnixMillis,
         bounds: &SessionLimits,
+        level: u32,
     ) -> Verdict {
         if request.expires <= time {
             let why = format!("the request is too old{BY_TIME}{time}");
@@ -174,6 +171,14 @@ impl Sessions {
         }
         if session.is_none() && self.sessions.len() as u64 >= bounds.sessions {
             return Verdict::Refuse(ReplyError::not_done("too many client sessions"));
+        }
+        // The replies to later requests cannot be acknowledged before it is answered: room might never come.
+        if level >= OVERDRAFT_LEVEL
+            && request.sequence == low
+            && session.is_some_and(|it| it.replies.range(low..).next().is_some())
+            && self.bytes / OVERDRAFT < bounds.bytes
+        {
+            return Verdict::Apply;
         }
         // What the request acknowledges makes room for its own reply.
         let held = session.map_or(0, |session| session.replies.len() as u64);
@@ -200,14 +205,16 @@ impl Sessions {
     }
 
     /// Remembers the reply to a request that was applied.
-    pub(super) fn record(&mut self, request: SessionRef, bucket: Option<Bucket>, reply: &Reply) {
+    pub(super) fn record(
+        &mut self,
+        request: SessionRef,
+        bucket: Option<Bucket>,
+        reply: &Reply,
+        level: u32,
+    ) {
         let SessionRef { client, sequence, lowest_unanswered, expires } = request;
-        self.keep(
-            client,
-            lowest_unanswered,
-            expires,
-            [(sequence, Kept { bucket, reply: reply.clone() })],
-        );
+        let kept = Kept::new(bucket, reply, level);
+        self.keep(client, lowest_unanswered, expires, [(sequence, kept)]);
     }
 
     /// The same for a read. Writes are refused when the table is full, so reads get a quarter of it;
@@ -218,12 +225,13 @@ impl Sessions {
         bucket: Option<Bucket>,
         reply: &Reply,
         bounds: &SessionLimits,
+        level: u32,
     ) {
         if self.bytes + reply.bytes() as u64 <= bounds.bytes / 4 {
-            return self.record(request, bucket, reply);
+            return self.record(request, bucket, reply, level);
         }
         let why = "the reply to this read was lost, and writes behind it are done";
-        self.record(request, bucket, &ReplyError::new("UNKNOWN", why).into());
+        self.record(request, bucket, &ReplyError::new("UNKNOWN", why).into(), level);
     }
 
     /// Takes in what is known of a client: replies of which none is below `low`.
@@ -246,11 +254,17 @@ impl Sessions {
             let kept = session.replies.split_off(&session.low);
             let gone = std::mem::replace(&mut session.replies, kept);
             self.bytes -= gone.values().map(cost).sum::<u64>();
+            self.dirty_replies.extend(kept::rows_of(client, &gone));
         }
         for (sequence, kept) in replies {
             self.bytes += cost(&kept);
+            let mut has_row = kept.has_row;
             if let Some(before) = session.replies.insert(sequence, kept) {
                 self.bytes -= cost(&before);
+                has_row |= before.has_row;
+            }
+            if has_row {
+                self.dirty_replies.insert((client, sequence));
             }
         }
         self.dirty.insert(client);
@@ -267,15 +281,10 @@ impl Sessions {
             self.counted.take();
             if let Some(session) = self.sessions.remove(&client) {
                 self.bytes -= session.bytes();
+                self.dirty_replies.extend(kept::rows_of(client, &session.replies));
             }
             self.dirty.insert(client);
         }
-    }
-
-    /// The sessions changed since the last call; `None` for those that are gone.
-    pub(super) fn take_dirty(&mut self) -> impl Iterator<Item = (u64, Option<&Session>)> {
-        let dirty = std::mem::take(&mut self.dirty);
-        dirty.into_iter().map(|client| (client, self.sessions.get(&client)))
     }
 }
 
@@ -306,6 +315,7 @@ fn cost(kept: &Kept) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shard::LEVEL_NEWEST;
 
     const LIMITS: SessionLimits = SessionLimits { sessions: 2, replies: 3, bytes: 10_000 };
 
@@ -315,9 +325,10 @@ mod tests {
     }
 
     fn apply(sessions: &mut Sessions, request: SessionRef, time: u64) -> Verdict {
-        let verdict = sessions.judge(request, UnixMillis(time), &LIMITS);
+        let verdict = sessions.judge(request, UnixMillis(time), &LIMITS, LEVEL_NEWEST);
         if verdict == Verdict::Apply {
-            sessions.record(request, None, &Reply::Integer(request.sequence.cast_signed()));
+            let reply = Reply::Integer(request.sequence.cast_signed());
+            sessions.record(request, None, &reply, LEVEL_NEWEST);
         }
         verdict
     }
@@ -353,6 +364,24 @@ mod tests {
     }
 
     #[test]
+    fn a_request_that_was_overtaken_gets_into_a_table_that_the_later_ones_have_filled() {
+        for (later, bytes, is_let_in) in [(3, 1, true), (1, 10_000, true), (1, 30_000, false)] {
+            let mut sessions = Sessions::default();
+            for sequence in 3..3 + later {
+                let reply = Reply::text("r".repeat(bytes));
+                sessions.record(request(1, sequence, 1, 100), None, &reply, LEVEL_NEWEST);
+            }
+            let first = request(1, 1, 1, 100);
+            let before = sessions.judge(first, UnixMillis(5), &LIMITS, OVERDRAFT_LEVEL - 1);
+            assert!(refused(&before, "TRYAGAIN"));
+            assert!(refused(&apply(&mut sessions, request(1, 2, 1, 100), 5), "TRYAGAIN"));
+            assert_eq!(apply(&mut sessions, first, 5) == Verdict::Apply, is_let_in);
+            assert_eq!(apply(&mut sessions, request(1, 2, 2, 100), 5) == Verdict::Apply, is_let_in);
+            assert!(refused(&apply(&mut sessions, request(1, 9, 3, 100), 5), "TRYAGAIN"));
+        }
+    }
+
+    #[test]
     fn nobody_is_remembered_for_ever() {
         let mut sessions = Sessions::default();
         assert!(refused(&apply(&mut sessions, request(1, 1, 1, u64::MAX), 5), "TRYAGAIN"));
@@ -381,7 +410,8 @@ mod tests {
         sessions.expire(UnixMillis(100));
         assert_eq!((sessions.len(), sessions.bytes), (0, 0));
         assert!(refused(&apply(&mut sessions, request(1, 1, 1, 100), 100), "UNKNOWN"));
-        let gone: Vec<_> = sessions.take_dirty().map(|(client, s)| (client, s.is_none())).collect();
-        assert_eq!(gone, [(1, true)]);
+        let mut gone = Vec::new();
+        sessions.flush(|name, row| gone.push((name.to_vec(), row)));
+        assert_eq!(gone, [(1_u64.to_be_bytes().to_vec(), None)]);
     }
 }

@@ -31,7 +31,7 @@
 //! | 22 | entries of version 19; XREADGROUP and XAUTOCLAIM give what fits; SPOP weighs what it has drawn; the last id of a stream is delivered once; `ZADD NX INCR`, weights of 0 in ZINTER and SSCAN of a small set as in Redis; the nodes that a script reads count as effort alone; a reply is kept for a while whatever its expiry |
 //! | 23 | entries of version 20; a large element that is the only one has a node; large nodes and fields are removed fewer at a time; empty bounds, whole scores up to 2^62 and ZSCAN of a small sorted set as in Redis; XCLAIM gives what fits, XAUTOCLAIM reads fewer entries; no write of a transaction behind a command that has met a limit; single pops and scripts need room for their replies; each script has its own TIME; `redis.call` raises the errors of commands on several slots |
 //! | 24 | entries of version 21; leaders tell what scripts and transactions publish: `Command::Publish`, `PortMessage::Bulletin`; no write of a transaction behind a SWAPDB, FLUSHDB or key that is too large, `CROSSSLOT` or `OOM`; what combines sets is limited by its result; WATCH removes a key that has expired; larger collections are copied; a collection that has expired while it comes is looked at ever more seldom; `PeerMessage::Burdened` |
-//! | 25 | `DIR/identity` names the level |
+//! | 25 | entries of version 22; `DIR/identity` names the level; a large reply that a session keeps has a row of its own; a request for which later ones wait gets into a full table of sessions |
 
 /// The newest level that this program knows.
 pub const LEVEL_NEWEST: u32 = 25;

@@ -119,13 +119,14 @@ impl Machine {
         if self.budget.is_crowded {
             return Ok(ReplyError::crowded_out().into());
         }
-        let keeps_reads = self.budget.level() >= KEPT_READS_LEVEL;
+        let level = self.budget.level();
+        let keeps_reads = level >= KEPT_READS_LEVEL;
         let request = session.filter(|_| command.is_write() || keeps_reads);
         let request = request.filter(|_| !active(Control::NoSessions));
         let is_forgotten = active(Control::PopAgain) && matches!(command, Command::Words(_));
         let request = request.filter(|_| !is_forgotten);
         if let Some(request) = request {
-            match self.sessions.judge(request, self.meta.time, &self.meta.session_limits) {
+            match self.sessions.judge(request, self.meta.time, &self.meta.session_limits, level) {
                 Verdict::Apply => {}
                 Verdict::Again(reply) => {
                     self.budget.replied(&reply);
@@ -157,7 +158,7 @@ impl Machine {
             Err(Fault::Damaged(row)) => return Err(row.into()),
         };
         // Those of a transaction were counted one by one.
-        let is_counted = self.budget.level() >= 4 && matches!(command, Command::Together { .. });
+        let is_counted = level >= 4 && matches!(command, Command::Together { .. });
         if command.is_write() && !is_counted {
             self.budget.replied(&reply);
         }
@@ -165,14 +166,20 @@ impl Machine {
         // Errors are recorded too: a client that was told "not done" must not be proved wrong by a
         // second copy of its request that is still on its way.
         if let Some(mut request) = request {
-            if self.budget.level() >= KEPT_LEVEL {
+            if level >= KEPT_LEVEL {
                 request.expires.0 = request.expires.0.max(self.meta.time.0 + KEPT_MILLIS);
             }
             let bucket = command.bucket();
             if command.is_write() {
-                self.sessions.record(request, bucket, &reply);
+                self.sessions.record(request, bucket, &reply, level);
             } else {
-                self.sessions.record_read(request, bucket, &reply, &self.meta.session_limits);
+                self.sessions.record_read(
+                    request,
+                    bucket,
+                    &reply,
+                    &self.meta.session_limits,
+                    level,
+                );
             }
             if let Some(bucket) = bucket {
                 self.mark_session(rows, bucket, request.client);

@@ -141,7 +141,9 @@ impl Machine {
                     });
                 }
                 Item::Functions(libraries) => self.adopt(rows, libraries),
-                Item::Session(piece) => self.sessions.take_in(&piece, self.meta.time),
+                Item::Session(piece) => {
+                    self.sessions.take_in(&piece, self.meta.time, self.budget.level());
+                }
             }
         }
         let incoming = self.moves.change().incoming.get_mut(&id).expect("checked before");

@@ -19,19 +19,17 @@ use super::scripts::Scripts;
 use super::shares::Written;
 use super::trees::Trees;
 use super::watches::Watches;
-use crate::codec;
 use crate::controls::{Control, active};
 use crate::effort::Effort;
 use crate::ids::{Bucket, Epoch, GroupId, Index, NodeId};
 use crate::kv::events::{Interest, Notices};
 use crate::kv::migration::{LiveMarks, Moves};
 use crate::kv::pubsub::Said;
-use crate::kv::session::{Session, SessionLimits, Sessions};
+use crate::kv::session::{SessionLimits, Sessions};
 use crate::kv::trace::Trace;
 use crate::rows::{RowGeneration, Rows};
 use crate::shard::BucketRange;
 use crate::time::UnixMillis;
-use bytes::Bytes;
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
 
@@ -289,13 +287,10 @@ impl Machine {
         self.watches.flush(self.layout, rows);
         self.scripts.flush(self.layout, rows);
         self.databases.flush(self.layout, rows);
-        for (client, session) in self.sessions.take_dirty() {
-            let row = self.layout.meta(SESSION, &client.to_be_bytes());
-            match session {
-                Some(session) => rows.put(row, Bytes::from(codec::encode(session))),
-                None => rows.delete(row),
-            }
-        }
+        self.sessions.flush(|name, row| match row {
+            Some(row) => rows.put(self.layout.meta(SESSION, name), row),
+            None => rows.delete(self.layout.meta(SESSION, name)),
+        });
         if active(Control::ApplyTwice) && self.meta.applied > Index(0) {
             let applied = self.meta.applied.prev();
             return Meta { applied, ..self.meta }.write(self.layout, rows);
@@ -364,17 +359,11 @@ impl Machine {
 
 fn open_sessions(layout: Layout, rows: &impl Rows) -> Result<Sessions, OpenError> {
     let mut sessions = Sessions::default();
-    let mut trouble = None;
+    let mut is_whole = true;
     let (from, to) = layout.meta_range(SESSION);
     rows.range(&from, &to, &mut |row, value| {
-        let client = row.get(from.len()..).and_then(|rest| rest.try_into().ok());
-        let session = codec::decode::<Session>(value);
-        match (client.map(u64::from_be_bytes), session) {
-            (Some(client), Ok(session)) => sessions.restore(client, session),
-            (None, _) => trouble = Some(super::DamagedRow("sessions").into()),
-            (_, Err(error)) => trouble = Some(OpenError::Row { row: "session", error }),
-        }
-        trouble.is_none()
+        is_whole = sessions.restore(&row[from.len()..], value).is_some();
+        is_whole
     });
-    trouble.map_or(Ok(sessions), Err)
+    if is_whole { Ok(sessions) } else { Err(super::DamagedRow("sessions").into()) }
 }

@@ -88,14 +88,16 @@ impl Sessions {
     }
 
     /// Takes in what another group remembers of a client.
-    pub(in crate::kv) fn take_in(&mut self, piece: &MovedSession, time: UnixMillis) {
+    pub(in crate::kv) fn take_in(&mut self, piece: &MovedSession, time: UnixMillis, level: u32) {
         if piece.expires <= time {
             return;
         }
         let low = self.sessions.get(&piece.client).map_or(0, |session| session.low).max(piece.low);
-        let replies = piece.replies.iter().filter(|kept| kept.sequence >= low).map(|kept| {
-            (kept.sequence, Kept { bucket: Some(kept.bucket), reply: kept.reply.clone() })
-        });
+        let replies = piece
+            .replies
+            .iter()
+            .filter(|kept| kept.sequence >= low)
+            .map(|kept| (kept.sequence, Kept::new(Some(kept.bucket), &kept.reply, level)));
         self.keep(piece.client, low, piece.expires, replies);
     }
 }
@@ -105,6 +107,7 @@ mod tests {
     use super::*;
     use crate::ids::Bucket;
     use crate::kv::{Reply, SessionRef};
+    use crate::shard::LEVEL_NEWEST;
 
     const LIMITS: SessionLimits = SessionLimits { sessions: 3, replies: 100, bytes: 10_000 };
 
@@ -123,6 +126,7 @@ mod tests {
                 request,
                 bucket.map(Bucket),
                 &Reply::text(format!("{client}/{sequence}")),
+                LEVEL_NEWEST,
             );
         }
         sessions
@@ -133,7 +137,7 @@ mod tests {
         let (mut copy, mut behind, mut pieces) = (Sessions::default(), None, 0);
         while let Some((piece, place)) = sessions.next_piece(behind, &ranges, bytes_max) {
             assert!(Some(place) > behind && pieces < 10);
-            copy.take_in(&piece, UnixMillis(5));
+            copy.take_in(&piece, UnixMillis(5), LEVEL_NEWEST);
             behind = Some(place);
             pieces += 1;
         }
@@ -162,17 +166,17 @@ mod tests {
             expires: UnixMillis(200),
             replies: vec![MovedReply { sequence: 4, bucket: Bucket(9), reply: Reply::Ok }],
         };
-        sessions.take_in(&piece, UnixMillis(5));
+        sessions.take_in(&piece, UnixMillis(5), LEVEL_NEWEST);
         assert_eq!(sessions.sessions[&1].replies.keys().copied().collect::<Vec<_>>(), [3, 4]);
         let late = MovedSession { low: 1, ..piece.clone() };
         let late = MovedSession {
             replies: vec![MovedReply { sequence: 1, ..late.replies[0].clone() }],
             ..late
         };
-        sessions.take_in(&late, UnixMillis(5));
+        sessions.take_in(&late, UnixMillis(5), LEVEL_NEWEST);
         assert_eq!(sessions.sessions[&1].replies.keys().copied().collect::<Vec<_>>(), [3, 4]);
         let over = MovedSession { client: 77, expires: UnixMillis(5), ..piece };
-        sessions.take_in(&over, UnixMillis(5));
+        sessions.take_in(&over, UnixMillis(5), LEVEL_NEWEST);
         assert!(!sessions.sessions.contains_key(&77));
     }
 
