@@ -98,6 +98,13 @@ impl Peers {
         self.handle(peer).is_ok_and(|handle| handle.is_late())
     }
 
+    /// [`PeerHandle::held_up_millis`] of those of which it is not 0.
+    pub fn held_up(&self) -> BTreeMap<NodeId, u64> {
+        let peers = self.handles.read().expect("no panic while held");
+        let all = peers.iter().map(|(peer, handle)| (*peer, handle.held_up_millis()));
+        all.filter(|(_, millis)| *millis > 0).collect()
+    }
+
     /// Whether the peer is connected and speaks this protocol: else it cannot read what came with it.
     pub fn speaks(&self, peer: NodeId, protocol: u16) -> bool {
         self.protocol(peer).is_some_and(|spoken| spoken >= protocol)

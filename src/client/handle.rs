@@ -7,9 +7,10 @@ use super::numbers::Numbers;
 use super::open::{Open, Results, frame_of, portion, receipts};
 use super::options::ClientOptions;
 use super::pace::Pace;
+use super::window::Window;
 use crate::codec;
 use crate::ids::TableVersion;
-use crate::kv::{Command, Reply, ReplyError};
+use crate::kv::{BY_TIME, Command, Reply, ReplyError};
 use crate::net::message::{AdminRequest, AdminResponse, TableAnswer};
 use crate::net::tls::{Identity, Role};
 use crate::time::UnixMillis;
@@ -125,43 +126,31 @@ impl Client {
         for one in open.iter_mut().filter(|one| one.command.is_write()) {
             one.number = Some(self.0.numbers.take(life));
         }
-        let (mut avoid, mut trouble) = (None, String::new());
+        let (mut avoid, mut trouble, mut window) = (None, String::new(), Window::ALL);
         while !pace.left().is_zero() {
             match nodes.choose(avoid, pace.left()).await {
                 Err(unreached) if unreached.is_final => return Err(unreached.reason),
                 Err(unreached) => trouble = unreached.reason,
                 Ok(node) => {
-                    let answer = nodes.request(node, frame_of(open), pace.patience()).await;
-                    let verdicts = judge(answer.inspect_err(|it| pace.failed(it)), open.len());
-                    let verdicts = verdicts.unwrap_or_else(|all| vec![all; open.len()]);
+                    let sent = window.of(open.len());
+                    let answer = nodes.request(node, frame_of(&open[..sent]), &pace).await;
+                    let bytes = answer.as_ref().map_or(0, Bytes::len);
+                    let verdicts = judge(answer.inspect_err(|it| pace.failed(it)), sent);
+                    let verdicts = verdicts.unwrap_or_else(|all| vec![all; sent]);
                     let (before, mut verdicts) = (open.len(), verdicts.into_iter());
                     avoid = None;
-                    open.retain_mut(|one| match verdicts.next().expect("one for each") {
-                        Verdict::Again { maybe_done, elsewhere, reason } => {
-                            one.maybe_done |= maybe_done;
-                            if elsewhere {
-                                avoid = Some(node);
-                            }
-                            trouble = reason;
-                            true
+                    open.retain_mut(|one| {
+                        let Some(verdict) = verdicts.next() else { return true };
+                        if let Verdict::Again { elsewhere, reason, .. } = &verdict {
+                            avoid = avoid.or(elsewhere.then_some(node));
+                            trouble.clone_from(reason);
                         }
-                        Verdict::Done(reply) => {
-                            results[one.place] = Some(Ok(reply));
-                            false
-                        }
-                        // True of this attempt; an earlier one may have got further.
-                        Verdict::Never(ClientError::NotDone(reason)) => {
-                            one.give_up(&reason, results);
-                            false
-                        }
-                        Verdict::Never(error) => {
-                            results[one.place] = Some(Err(error));
-                            false
-                        }
+                        one.stays_open(verdict, results)
                     });
                     if open.is_empty() {
                         return Ok(());
                     }
+                    window.note(before - open.len(), bytes);
                     if open.len() < before {
                         pace.got_on();
                     }
@@ -210,7 +199,7 @@ impl Client {
                 Err(unreached) => unreached.reason,
                 Ok(node) => {
                     avoid = Some(node);
-                    let answer = nodes.request(node, frame.clone(), pace.patience()).await;
+                    let answer = nodes.request(node, frame.clone(), &pace).await;
                     match answer.inspect_err(|it| pace.failed(it)) {
                         Err(error) => error.to_string(),
                         Ok(frame) => match codec::decode(&frame) {
@@ -237,7 +226,12 @@ impl Client {
 
 /// A node that is well says nothing either while a group has no leader.
 fn late(timeout: Duration, trouble: &str) -> String {
-    format!("not within {} s: {trouble}; is a majority of the nodes up?", timeout.as_secs_f32())
+    let question = if trouble.contains(BY_TIME) {
+        "does this machine's clock agree with those of the nodes"
+    } else {
+        "is a majority of the nodes up"
+    };
+    format!("not within {} s: {trouble}; {question}?", timeout.as_secs_f32())
 }
 
 fn wall_millis() -> u64 {

@@ -49,6 +49,7 @@ mod open;
 mod options;
 mod pace;
 mod scan;
+mod window;
 
 pub use error::ClientError;
 pub use handle::Client;

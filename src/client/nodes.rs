@@ -4,6 +4,7 @@
 //! the one before, so that a dead node costs a moment and not the whole time of a handshake.
 
 use super::attempt::is_final;
+use super::pace::Pace;
 use crate::net::quic::{self, RequestError};
 use crate::net::tls::Identity;
 use bytes::Bytes;
@@ -112,9 +113,9 @@ impl Nodes {
         &self,
         node: usize,
         frame: Bytes,
-        within: Duration,
+        pace: &Pace,
     ) -> Result<Bytes, RequestError> {
-        self.clients[node].request(frame, within).await
+        self.clients[node].request_with(frame, pace.left(), pace.patience()).await
     }
 }
 

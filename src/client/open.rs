@@ -1,5 +1,6 @@
 //! Commands that are not settled yet, and the requests that are made of them.
 
+use super::attempt::Verdict;
 use super::error::ClientError;
 use super::numbers::Numbered;
 use crate::codec;
@@ -36,6 +37,21 @@ impl Open<'_> {
     pub(super) fn written(&self) -> Option<(usize, Bytes)> {
         let key = self.command.first_key().filter(|_| self.command.is_write())?;
         Some((self.place, key.clone()))
+    }
+
+    /// Settles it by what an attempt came to, unless it is to be sent again.
+    pub(super) fn stays_open(&mut self, verdict: Verdict, results: &mut Results) -> bool {
+        match verdict {
+            Verdict::Again { maybe_done, .. } => {
+                self.maybe_done |= maybe_done;
+                return true;
+            }
+            Verdict::Done(reply) => results[self.place] = Some(Ok(reply)),
+            // True of this attempt; an earlier one may have got further.
+            Verdict::Never(ClientError::NotDone(reason)) => self.give_up(&reason, results),
+            Verdict::Never(error) => results[self.place] = Some(Err(error)),
+        }
+        false
     }
 
     pub(super) fn give_up(&self, reason: &str, results: &mut Results) {

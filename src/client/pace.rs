@@ -4,7 +4,7 @@ use crate::net::quic::RequestError;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// How long the first attempt waits for its answer before another node is asked.
+/// How long the first attempt may go without getting on before another node is asked.
 const PATIENCE: Duration = Duration::from_secs(2);
 /// The pause before a command is sent again; it doubles up to the second figure.
 const PAUSE: (Duration, Duration) = (Duration::from_millis(5), Duration::from_millis(320));
@@ -34,12 +34,12 @@ impl Pace {
         self.deadline.saturating_duration_since(Instant::now())
     }
 
-    /// What the next attempt may take.
+    /// How long the next attempt may go without getting on.
     pub(super) fn patience(&self) -> Duration {
         self.patience.min(self.left())
     }
 
-    /// An attempt that ran out of time doubles that of the next, so that large values get through slow links. A
+    /// An attempt that ran out of time doubles that of the next, for slow links and nodes that are behind. A
     /// refusal does not: the node may die next, and must not be waited for to the end.
     pub(super) fn failed(&mut self, error: &RequestError) {
         if matches!(error, RequestError::TimedOut(_) | RequestError::TimedOutUnsent(_)) {

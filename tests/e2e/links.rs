@@ -16,9 +16,9 @@ use crate::nodes::NODES;
 use crate::outside;
 use crate::port;
 use crate::reply::Reply;
-use crate::resp::request;
+use crate::resp::{Client, request};
 use crate::status::{Group, Replica, Status};
-use crate::talk::until;
+use crate::talk::{LIMIT, until};
 
 /// Where others believe a node to be.
 const STAND_IN: &str = "127.0.0.3";
@@ -233,6 +233,28 @@ fn clients_of_a_node_are_answered_while_its_link_is_too_thin_for_the_entries() {
     let group = status.group(1);
     let is_behind = group.replicas.iter().any(|one| one.applied + 20 < group.commit());
     assert!(is_behind, "they came behind the entries, after {:?}: {status:?}", begun.elapsed());
+}
+
+#[test]
+fn large_replies_are_waited_for_while_they_cross_a_thin_link() {
+    let given = Given { advertise: Some(STAND_IN.into()), ..Given::default() };
+    let (permit, ports) = (gate::half(), port::dev());
+    let _link = Link::start(ports.redis + 1, 0, Duration::from_nanos(400));
+    let cluster = ByHand::start_at(permit, ports, BTreeMap::from([(2, given)]));
+    let output = cluster.ctl(&["leader", "transfer", "1", "1"]);
+    assert!(output.status.success(), "{}", outside::text(&output));
+    // Its entry is small. Together the replies take longer than a command may.
+    let last = 4 << 20;
+    cluster.client(1).command(&["SETRANGE", "k", &last.to_string(), "v"]);
+    thread::scope(|scope| {
+        for _ in 0..6 {
+            let mut client = Client::connect_with(&cluster.plain(2), LIMIT).expect("it listens");
+            scope.spawn(move || {
+                let text = client.line("GET k").text();
+                assert!(text.len() == last + 1, "{text:.200}");
+            });
+        }
+    });
 }
 
 #[test]

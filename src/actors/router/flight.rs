@@ -85,6 +85,8 @@ struct Inner {
     sweeping: bool,
     /// When the flights were looked through last, or began to be.
     swept_at: MonoMillis,
+    /// What `Peers::held_up` said then.
+    held_up: BTreeMap<NodeId, u64>,
     moving: Moving,
     /// Copies of what is shared, as of `revision`.
     revision: u64,
@@ -117,6 +119,8 @@ struct Flight {
     deadline: MonoMillis,
     /// By how much that was put off, milliseconds.
     put_off: u64,
+    /// For so long slow frames have kept back the answer to its last sending, milliseconds. It may take as much more.
+    held_up: u64,
     place: Place,
     /// Where it was sent last.
     asked: Option<NodeId>,
@@ -205,6 +209,7 @@ impl Router {
             flush_scheduled: false,
             sweeping: false,
             swept_at: MonoMillis(0),
+            held_up: BTreeMap::new(),
             moving: Moving::None,
             revision: 0,
             routing: None,
@@ -375,6 +380,7 @@ impl Inner {
             numbered: None,
             deadline,
             put_off: 0,
+            held_up: 0,
             place: Place::Waiting(now),
             asked: None,
             open: 0,

@@ -6,6 +6,7 @@
 use super::dial::{first, resolve};
 use super::handshake::{GreetError, Me, close, describe, greet};
 use super::options::{Allows, HANDSHAKE_TIMEOUT, Options};
+use super::patience::Patience;
 use super::socket;
 use super::stream::{FrameStream, ReadFault};
 use crate::ids::{BootId, ClusterId, Incarnation, NodeId};
@@ -14,13 +15,14 @@ use crate::net::tls::{self, Identity, Role};
 use crate::net::wire::{CloseCode, CloseReason, FrameError, Kind, Purpose, header};
 use bytes::Bytes;
 use quinn::crypto::rustls::QuicClientConfig;
-use quinn::{ClientConfig, Connection, EndpointConfig, TokioRuntime, VarInt};
+use quinn::{ClientConfig, Connection, EndpointConfig, SendStream, TokioRuntime, VarInt};
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Mutex;
-use tokio::time::{Instant, timeout, timeout_at};
+use tokio::time::{sleep_until, timeout, timeout_at};
 
 /// The name asked for when it is not known which node will answer; no certificate is held against it.
 const ANY_NODE: &str = "node.eraft";
@@ -181,7 +183,18 @@ impl Client {
         frame: impl Into<Bytes>,
         within: Duration,
     ) -> Result<Bytes, RequestError> {
-        let mut answers = self.ask(frame, within).await?;
+        self.request_with(frame.into(), within, within).await
+    }
+
+    /// The same, given up early when nothing has got on for the time of `patience`. What is still on its way is waited
+    /// for: it would only have to go again.
+    pub(crate) async fn request_with(
+        &self,
+        frame: Bytes,
+        within: Duration,
+        patience: Duration,
+    ) -> Result<Bytes, RequestError> {
+        let mut answers = self.ask_with(frame, within, patience).await?;
         match answers.next().await? {
             Some(answer) => Ok(answer),
             None => Err(answers.broken("it has no frame")),
@@ -197,19 +210,39 @@ impl Client {
         frame: impl Into<Bytes>,
         within: Duration,
     ) -> Result<Answers, RequestError> {
-        let frame = frame.into();
+        self.ask_with(frame.into(), within, within).await
+    }
+
+    pub(super) async fn ask_with(
+        &self,
+        frame: Bytes,
+        within: Duration,
+        patience: Duration,
+    ) -> Result<Answers, RequestError> {
         if frame.len() > FRAME_BYTES_MAX {
             return Err(RequestError::TooLong(frame.len()));
         }
-        let deadline = Instant::now() + within;
-        match timeout_at(deadline, self.send(frame)).await {
-            Ok(Ok((stream, connection))) => {
-                let address = self.address.clone();
-                Ok(Answers { stream, connection, deadline, address })
+        let (is_large, address) = (frame.len() > SMALL_BYTES_MAX, self.address.clone());
+        let sent_bytes = || if is_large { self.sent_bytes() } else { 0 };
+        let mut patience = Patience::new(within, patience, sent_bytes());
+        let mut sending = pin!(self.send(frame));
+        loop {
+            if let Ok(sent) = timeout_at(patience.next_look(), &mut sending).await {
+                let (request, stream, connection) = sent?;
+                patience.got_on();
+                let request = is_large.then_some(request);
+                return Ok(Answers { stream, connection, request, patience, address });
             }
-            Ok(Err(error)) => Err(error),
-            Err(_) => Err(RequestError::TimedOutUnsent(self.address.clone())),
+            if !patience.goes_on_by(sent_bytes()) {
+                return Err(RequestError::TimedOutUnsent(address));
+            }
         }
+    }
+
+    /// What the present connection has sent, for whichever request.
+    fn sent_bytes(&self) -> u64 {
+        let standing = self.standing.try_lock().ok().and_then(|standing| standing.clone());
+        standing.map_or(0, |standing| standing.connection.stats().udp_tx.bytes)
     }
 
     /// Closes the connection and waits, `bound` at most, until the node has been told.
@@ -231,7 +264,10 @@ impl Client {
 
     /// Sends a whole request. Whatever error this gives, or if it is dropped: the node did not get all
     /// of it.
-    async fn send(&self, frame: Bytes) -> Result<(FrameStream, Connection), RequestError> {
+    async fn send(
+        &self,
+        frame: Bytes,
+    ) -> Result<(SendStream, FrameStream, Connection), RequestError> {
         let _turn =
             if frame.len() > SMALL_BYTES_MAX { Some(self.writing.lock().await) } else { None };
         let mut last = None;
@@ -245,10 +281,10 @@ impl Client {
                     [Bytes::copy_from_slice(&header(Kind::Data, frame.len())), frame.clone()];
                 send.write_all_chunks(&mut chunks).await.map_err(|error| error.to_string())?;
                 let _ = send.finish();
-                Ok::<_, String>(receive)
+                Ok::<_, String>((send, FrameStream::new(receive, FRAME_BYTES_MAX)))
             };
             match sent.await {
-                Ok(receive) => return Ok((FrameStream::new(receive, FRAME_BYTES_MAX), connection)),
+                Ok((send, receive)) => return Ok((send, receive, connection)),
                 Err(reason) => last = Some(reason),
             }
         }
@@ -329,7 +365,9 @@ impl Client {
 pub struct Answers {
     stream: FrameStream,
     connection: Connection,
-    deadline: Instant,
+    /// A large request that has not arrived whole yet: QUIC takes megabytes at once, and sends them later.
+    request: Option<SendStream>,
+    patience: Patience,
     address: String,
 }
 
@@ -346,13 +384,12 @@ impl Answers {
                 Ok(None) => {}
                 Err(error) => return Err(self.frame_error(error)),
             }
-            match timeout_at(self.deadline, self.stream.fill()).await {
-                Err(_) => return Err(RequestError::TimedOut(self.address.clone())),
-                Ok(Ok(true)) => {}
-                Ok(Ok(false)) if self.stream.is_between_frames() => return Ok(None),
-                Ok(Ok(false)) => return Err(self.broken("it ends within a frame")),
-                Ok(Err(ReadFault::Frame(error))) => return Err(self.frame_error(error)),
-                Ok(Err(ReadFault::Lost)) => {
+            match self.fill().await? {
+                Ok(true) => self.patience.received(self.stream.received_bytes()),
+                Ok(false) if self.stream.is_between_frames() => return Ok(None),
+                Ok(false) => return Err(self.broken("it ends within a frame")),
+                Err(ReadFault::Frame(error)) => return Err(self.frame_error(error)),
+                Err(ReadFault::Lost) => {
                     let reason = match self.connection.close_reason() {
                         Some(error) => describe(&error),
                         None => "the request was given up".to_owned(),
@@ -361,6 +398,30 @@ impl Answers {
                 }
             }
         }
+    }
+
+    /// [`FrameStream::fill`], for as long as it is worth waiting.
+    async fn fill(&mut self) -> Result<Result<bool, ReadFault>, RequestError> {
+        while let Some(request) = &mut self.request {
+            tokio::select! {
+                biased;
+                filled = self.stream.fill() => return Ok(filled),
+                // All of it is acknowledged (`SendStream::stopped`), or never will be.
+                _ = request.stopped() => {
+                    self.request = None;
+                    self.patience.got_on();
+                }
+                () = sleep_until(self.patience.next_look()) => {
+                    if !self.patience.goes_on_by(self.connection.stats().udp_tx.bytes) {
+                        // The rest must not be in the way of its retry.
+                        let _ = request.reset(VarInt::from_u32(CloseCode::Closing.number()));
+                        return Err(RequestError::TimedOut(self.address.clone()));
+                    }
+                }
+            }
+        }
+        let filled = timeout_at(self.patience.until(), self.stream.fill()).await;
+        filled.map_err(|_| RequestError::TimedOut(self.address.clone()))
     }
 
     fn broken(&self, reason: &str) -> RequestError {

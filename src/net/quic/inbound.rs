@@ -49,8 +49,8 @@ pub trait Inbound: Send + Sync + 'static {
         0
     }
 
-    /// A peer says that this node, or its disk, belongs to the cluster no more.
-    fn dismissed(&self, _peer: NodeId) {}
+    /// A peer says that this node, or its disk, belongs to the cluster no more; perhaps that it is barred for ever.
+    fn dismissed(&self, _peer: NodeId, _is_barred: bool) {}
 
     /// The connection is gone, and with it what was queued for it.
     fn disconnected(&self, peer: NodeId, reason: &str);

@@ -4,7 +4,8 @@ use super::bypass::Wait;
 use super::handshake::frame_refusal;
 use super::inbound::Inbound;
 use super::outbox::Outbox;
-use super::stats::Stats;
+use super::slow_frames::SlowFrames;
+use super::stats::{Counter, Stats};
 use super::stream::{FrameStream, ReadFault, write_frames};
 use crate::ids::{ClusterId, NodeId};
 use crate::limits::FRAME_BYTES_MAX;
@@ -84,7 +85,8 @@ pub(crate) async fn send_cluster(connection: Connection, cluster: ClusterId) -> 
 /// Which lanes the other side has opened on this connection.
 pub(crate) type LanesOpen = Arc<[AtomicBool; Lane::ALL.len()]>;
 
-/// Reads a stream that the other side has opened, and gives its frames to the sink.
+/// Reads a stream that the other side has opened, and gives its frames to the sink. `held_up` counts the
+/// microseconds of slow frames on the control lane.
 pub(crate) async fn receive_lane(
     stream: RecvStream,
     wait: Wait,
@@ -92,9 +94,10 @@ pub(crate) async fn receive_lane(
     open: LanesOpen,
     inbound: Arc<dyn Inbound>,
     stats: Arc<Stats>,
+    held_up: Arc<Counter>,
 ) -> LaneEnd {
     let mut stream = FrameStream::new(stream, FRAME_BYTES_MAX);
-    match receive(&mut stream, wait, from, &open, &*inbound, &stats).await {
+    match receive(&mut stream, wait, from, &open, &*inbound, &stats, &held_up).await {
         Ok(end) => end,
         Err(ReadFault::Lost) => LaneEnd::Gone,
         Err(ReadFault::Frame(error)) => LaneEnd::Fault(frame_refusal(error)),
@@ -108,9 +111,11 @@ async fn receive(
     open: &LanesOpen,
     inbound: &dyn Inbound,
     stats: &Stats,
+    held_up: &Counter,
 ) -> Result<LaneEnd, ReadFault> {
     let protocol = |text: &str| Ok(LaneEnd::Fault(CloseReason::new(CloseCode::Protocol, text)));
     let (mut lane, mut busy, mut count) = (None::<Lane>, Duration::ZERO, 0);
+    let mut slow = SlowFrames::default();
     while stream.fill().await? {
         let mut frames = Vec::new();
         let mut bytes = 0;
@@ -146,6 +151,12 @@ async fn receive(
         }
         if lane == Some(Lane::Raft) {
             wait.came(!frames.is_empty());
+        } else if lane == Some(Lane::Control) {
+            let (has_ended, is_within) = (!frames.is_empty(), !stream.is_between_frames());
+            let time = slow.came(stream.received_bytes(), has_ended, is_within, Instant::now);
+            if !time.is_zero() {
+                held_up.add(u64::try_from(time.as_micros()).unwrap_or_default());
+            }
         }
         if let (Some(lane), false) = (lane, frames.is_empty()) {
             let stats = stats.lane(lane);

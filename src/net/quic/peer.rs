@@ -19,7 +19,7 @@ use super::handshake::{GreetError, Greeted, close, closed_by_peer, describe, sam
 use super::lane::{LaneEnd, LanesOpen, receive_lane, send_cluster, send_lane};
 use super::options::{KNOCK, REDIAL_MAX, REDIAL_MIN};
 use super::outbox::{Outbox, OutboxLimits, SendError};
-use super::stats::Stats;
+use super::stats::{Counter, Stats};
 use super::whereabouts::Whereabouts;
 use crate::ids::NodeId;
 use crate::limits::{FRAME_BYTES_MAX, LANE_BYTES_MAX, RAFT_LANE_FRAMES_MAX};
@@ -51,6 +51,8 @@ struct Queues {
     /// The protocol of the connection; 0 while there is none.
     protocol: AtomicU16,
     whereabouts: Whereabouts,
+    /// Microseconds; see [`PeerHandle::held_up_millis`].
+    held_up: Arc<Counter>,
 }
 
 /// Sends frames to one other node. Cheap to clone, usable from any thread.
@@ -74,7 +76,8 @@ impl PeerHandle {
         });
         let whereabouts = Whereabouts::new(address);
         let (connected, protocol) = (AtomicBool::new(false), AtomicU16::new(0));
-        let queues = Queues { id, lanes, bypass: Arc::default(), connected, protocol, whereabouts };
+        let (bypass, held_up) = Default::default();
+        let queues = Queues { id, lanes, bypass, connected, protocol, whereabouts, held_up };
         Self { queues: Arc::new(queues), stats }
     }
 
@@ -100,6 +103,12 @@ impl PeerHandle {
     #[must_use]
     pub fn queued_bytes(&self, lane: Lane) -> usize {
         self.queues.lanes[lane.index()].bytes()
+    }
+
+    /// For how long, in all, what it sends on the control lane has waited behind frames that took long to come.
+    #[must_use]
+    pub fn held_up_millis(&self) -> u64 {
+        self.queues.held_up.get() / 1_000
     }
 
     /// Whether more than half of a lane's room is taken.
@@ -350,7 +359,8 @@ impl PeerTask {
                 Ok(stream) = connection.accept_uni() => {
                     let (inbound, stats) = (self.common.inbound.clone(), self.common.stats.clone());
                     let wait = Wait::new(self.handle.queues.bypass.clone(), connection.clone());
-                    lanes.spawn(receive_lane(stream, wait, id, open.clone(), inbound, stats));
+                    let held_up = self.handle.queues.held_up.clone();
+                    lanes.spawn(receive_lane(stream, wait, id, open.clone(), inbound, stats, held_up));
                     continue;
                 }
                 Some(ended) = lanes.join_next() => match ended {
@@ -383,7 +393,7 @@ fn is_dismissal(refusal: &CloseReason) -> bool {
 fn refused_by_peer(common: &Common, peer: NodeId, refusal: &CloseReason) {
     common.stats.refused_by_peer.one();
     if is_dismissal(refusal) {
-        common.inbound.dismissed(peer);
+        common.inbound.dismissed(peer, refusal.code == CloseCode::Barred);
     }
 }
 

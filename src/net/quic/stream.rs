@@ -83,11 +83,13 @@ pub(crate) struct FrameStream {
     stream: RecvStream,
     reader: FrameReader,
     chunks: Vec<Bytes>,
+    received_bytes: u64,
 }
 
 impl FrameStream {
     pub(crate) fn new(stream: RecvStream, limit: usize) -> Self {
-        Self { stream, reader: FrameReader::new(limit), chunks: vec![Bytes::new(); READ_CHUNKS] }
+        let chunks = vec![Bytes::new(); READ_CHUNKS];
+        Self { stream, reader: FrameReader::new(limit), chunks, received_bytes: 0 }
     }
 
     /// Takes in what has arrived, waiting for something if need be; `false` at the stream's end.
@@ -97,10 +99,16 @@ impl FrameStream {
             return Ok(false);
         };
         let chunks = &mut self.chunks[..count];
+        self.received_bytes += chunks.iter().map(|chunk| chunk.len() as u64).sum::<u64>();
         self.reader.push(chunks);
         // The packets' memory is not kept until the next read.
         chunks.fill(Bytes::new());
         Ok(true)
+    }
+
+    /// All that was taken in so far.
+    pub(crate) fn received_bytes(&self) -> u64 {
+        self.received_bytes
     }
 
     /// The next whole frame.

@@ -94,7 +94,7 @@ impl Inbound for Sink {
         disk == Incarnation(1)
     }
 
-    fn dismissed(&self, peer: NodeId) {
+    fn dismissed(&self, peer: NodeId, _: bool) {
         self.events.lock().unwrap().push(format!("dismissed by {peer}"));
     }
 

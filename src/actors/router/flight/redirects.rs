@@ -87,6 +87,7 @@ impl Inner {
                 numbered: whole.numbered,
                 deadline: whole.deadline,
                 put_off: whole.put_off,
+                held_up: whole.held_up,
                 place: whole.place,
                 asked: whole.asked,
                 open: whole.open,

@@ -106,6 +106,7 @@ impl Inner {
             flight.numbered = Some(group);
         }
         (flight.place, flight.observer) = (Place::Sent(destination, now), observer);
+        flight.deadline.0 += std::mem::take(&mut flight.held_up);
         flight.asked = asked;
         let mut unit = Unit { id, group, work: flight.work.clone() };
         if let (Work::Await(wait), Destination::Through(_)) = (&mut unit.work, destination) {

@@ -59,6 +59,7 @@ impl Router {
             return;
         }
         (inner.sweeping, inner.swept_at) = (true, inner.shared.mono());
+        inner.held_up = inner.shared.peers.held_up();
         drop(inner);
         let router = self.clone();
         tokio::task::spawn_local(async move {
@@ -95,10 +96,11 @@ impl Inner {
         if gap > HELD_UP_MILLIS {
             self.put_off(gap);
         }
+        self.wait_for_slow_frames(now);
         let mut late = Vec::new();
         let (mut due, mut slow) = (Vec::new(), Vec::new());
         for (id, flight) in &self.flights {
-            if now >= flight.deadline {
+            if now.0 >= flight.deadline.0 + flight.held_up {
                 late.push(*id);
                 continue;
             }
@@ -108,8 +110,8 @@ impl Inner {
             {
                 promise.hold_up();
             }
-            let is_overdue =
-                |at, patience| now.since(at) > patience + extra_millis(&flight.work, flight.bytes);
+            let extra = extra_millis(&flight.work, flight.bytes) + flight.held_up;
+            let is_overdue = |at, patience| now.since(at) > patience + extra;
             let has_moved = |at| now.since(at) > DEPOSED_MILLIS && self.has_other_answerer(flight);
             match flight.place {
                 Place::Waiting(at) if now >= at || self.has_new_leader(*id) => due.push(*id),
@@ -192,6 +194,28 @@ impl Inner {
             if flight.is_read || is_remembered {
                 flight.put_off += millis;
                 flight.deadline.0 += millis;
+            }
+        }
+    }
+
+    /// Time in which a peer's answers stood behind a large one does not count either: a copy of that would be next.
+    fn wait_for_slow_frames(&mut self, now: MonoMillis) {
+        let before = std::mem::replace(&mut self.held_up, self.shared.peers.held_up());
+        if before == self.held_up {
+            return;
+        }
+        for flight in self.flights.values_mut() {
+            let Place::Sent(Destination::Peer(node) | Destination::Through(node), at) =
+                flight.place
+            else {
+                continue;
+            };
+            let [before, after] =
+                [&before, &self.held_up].map(|it| it.get(&node).copied().unwrap_or(0));
+            let millis = after.saturating_sub(before).min(now.since(at));
+            if flight.put_off + millis <= PUT_OFF_MILLIS_MAX {
+                flight.put_off += millis;
+                flight.held_up += millis;
             }
         }
     }

@@ -71,6 +71,36 @@ async fn a_deadline_and_a_lost_node_say_what_is_known() {
     assert!(!gone.outcome_unknown(), "{gone}");
 }
 
+#[tokio::test]
+async fn patience_is_for_silence_and_for_what_only_trickles() {
+    let ca = Authority::new();
+    let sink = Arc::new(Sink { hold: true, ..Sink::default() });
+    let endpoint = bind(&ca.node(7), &sink);
+    let client = Client::new(address(&endpoint), &ca.identity(Role::Admin), None, None).unwrap();
+    client.connect(SOON).await.unwrap();
+    let (for_ever, patience) = (Duration::from_secs(3_600), Duration::from_secs(2));
+    for (piece_bytes, comes_whole) in [(1 << 20, true), (1, false)] {
+        let mut answers = client.ask_with("x".into(), for_ever, patience).await.unwrap();
+        until("it is held", || !sink.held.lock().unwrap().is_empty()).await;
+        let (respond, mut pieces) = (sink.held.lock().unwrap().pop().unwrap(), 0);
+        let sending = async {
+            for _ in 0..15 {
+                tokio::time::sleep(patience / 10).await;
+                respond.send(vec![0; piece_bytes]).unwrap();
+            }
+        };
+        let taking = async {
+            while answers.next().await?.is_some() {
+                pieces += 1;
+            }
+            Ok(())
+        };
+        let (ended, ()) = tokio::join!(taking, sending);
+        assert!(matches!(ended, Err(RequestError::TimedOut(_))), "{ended:?}");
+        assert_eq!(pieces == 15, comes_whole, "{pieces} of {piece_bytes} bytes");
+    }
+}
+
 /// A name may have an address at which nobody listens, as `localhost` has where a node takes IPv4
 /// alone.
 #[tokio::test]
