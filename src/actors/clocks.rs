@@ -57,14 +57,16 @@ impl PeerClocks {
     /// The median of these voters' clocks, ours among them, if a majority of them is known.
     ///
     /// With an even number known, what the absent ones said last decides between the two in the middle: else time
-    /// would follow one wrong clock, and jump when they are back. Without that the smaller one counts: expiring late
-    /// does less harm than expiring early.
+    /// would follow one wrong clock, and jump when they are back. Without that the one counts that is nearer to
+    /// `past`, the group's last time. That is the smaller one unless it is behind: expiring late does less harm
+    /// than expiring early.
     pub fn median(
         &self,
         me: NodeId,
         voters: &[NodeId],
         wall: UnixMillis,
         now: MonoMillis,
+        past: UnixMillis,
     ) -> Option<UnixMillis> {
         let heard = self.0.read().expect("no panic while held");
         let said = |voter: &NodeId| match heard.get(voter) {
@@ -79,7 +81,8 @@ impl PeerClocks {
             return None;
         }
         let (low, high) = (fresh().nth((known - 1) / 2)?, fresh().nth(known / 2)?);
-        let middle = all[(all.len() - 1) / 2].0.clamp(low, high);
+        let middles = [(all.len() - 1) / 2, all.len() / 2].map(|at| all[at].0.clamp(low, high));
+        let middle = middles.into_iter().min_by_key(|it| it.abs_diff(distance(past, now)))?;
         Some(UnixMillis(now.0.saturating_add_signed(middle)))
     }
 }
@@ -94,17 +97,18 @@ mod tests {
 
     const NOW: MonoMillis = MonoMillis(1_000);
     const WALL: UnixMillis = UnixMillis(50_000);
+    const PAST: UnixMillis = UnixMillis(0);
 
     #[test]
     fn one_wild_clock_of_three_does_not_matter() {
         let voters = [NodeId(1), NodeId(2), NodeId(3)];
         let clocks = PeerClocks::default();
-        assert_eq!(clocks.median(NodeId(1), &voters, WALL, NOW), None);
+        assert_eq!(clocks.median(NodeId(1), &voters, WALL, NOW, PAST), None);
         clocks.heard(NodeId(2), UnixMillis(4_000_000_000_000), NOW);
         // Of two clocks the slower one is believed.
-        assert_eq!(clocks.median(NodeId(1), &voters, WALL, NOW), Some(WALL));
+        assert_eq!(clocks.median(NodeId(1), &voters, WALL, NOW, PAST), Some(WALL));
         clocks.heard(NodeId(3), UnixMillis(50_040), NOW);
-        assert_eq!(clocks.median(NodeId(1), &voters, WALL, NOW), Some(UnixMillis(50_040)));
+        assert_eq!(clocks.median(NodeId(1), &voters, WALL, NOW, PAST), Some(UnixMillis(50_040)));
     }
 
     #[test]
@@ -112,7 +116,7 @@ mod tests {
         let (voters, clocks) = ([1, 2, 3].map(NodeId), PeerClocks::default());
         voters[1..].iter().for_each(|peer| clocks.heard(*peer, WALL, NOW));
         for wall in [0, 4_000_000_000_000] {
-            assert_eq!(clocks.median(NodeId(1), &voters, UnixMillis(wall), NOW), Some(WALL));
+            assert_eq!(clocks.median(NodeId(1), &voters, UnixMillis(wall), NOW, PAST), Some(WALL));
         }
     }
 
@@ -124,13 +128,24 @@ mod tests {
             let clocks = PeerClocks::default();
             clocks.heard(NodeId(3), WALL, NOW);
             clocks.heard(NodeId(2), UnixMillis(wrong), later);
-            assert_eq!(clocks.median(NodeId(1), &voters, wall, later), Some(wall));
+            assert_eq!(clocks.median(NodeId(1), &voters, wall, later, PAST), Some(wall));
             // They agree now, and it does not count.
             clocks.heard(NodeId(2), UnixMillis(7), later);
             assert_eq!(
-                clocks.median(NodeId(1), &voters, UnixMillis(7), later),
+                clocks.median(NodeId(1), &voters, UnixMillis(7), later, PAST),
                 Some(UnixMillis(7))
             );
+        }
+    }
+
+    #[test]
+    fn without_that_voter_the_groups_time_decides() {
+        let (voters, clocks) = ([1, 2, 3].map(NodeId), PeerClocks::default());
+        clocks.heard(NodeId(2), WALL, NOW);
+        for wrong in [0, 60_000, 4_000_000_000_000] {
+            let median =
+                clocks.median(NodeId(1), &voters, UnixMillis(wrong), NOW, UnixMillis(40_000));
+            assert_eq!(median, Some(WALL));
         }
     }
 
@@ -139,7 +154,7 @@ mod tests {
         let clocks = PeerClocks::default();
         let after = |words, behind| {
             (0..words).for_each(|_| clocks.heard(NodeId(2), UnixMillis(WALL.0 - behind), NOW));
-            WALL.0 - clocks.median(NodeId(1), &[NodeId(1), NodeId(2)], WALL, NOW).unwrap().0
+            WALL.0 - clocks.median(NodeId(1), &[NodeId(1), NodeId(2)], WALL, NOW, PAST).unwrap().0
         };
         assert_eq!([after(WORDS, 1), after(WORDS, 500), after(1, 1)], [1, 1, 1]);
         assert_eq!(after(3 * WORDS, 500), 500, "it is behind");
@@ -152,7 +167,7 @@ mod tests {
         let clocks = PeerClocks::default();
         clocks.heard(NodeId(2), WALL, NOW);
         let later = MonoMillis(NOW.0 + FRESH_MILLIS + 1);
-        assert_eq!(clocks.median(NodeId(1), &voters, WALL, later), None);
-        assert_eq!(clocks.median(NodeId(1), &[NodeId(1)], WALL, later), Some(WALL));
+        assert_eq!(clocks.median(NodeId(1), &voters, WALL, later, PAST), None);
+        assert_eq!(clocks.median(NodeId(1), &[NodeId(1)], WALL, later, PAST), Some(WALL));
     }
 }

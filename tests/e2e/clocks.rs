@@ -12,6 +12,7 @@ use crate::gate;
 use crate::nodes::NODES;
 use crate::outside;
 use crate::reply::Reply;
+use crate::talk::eventually;
 
 /// Wall clocks show what they show, and so many seconds more as the file says; other clocks are
 /// left alone.
@@ -117,6 +118,12 @@ fn set_right(wrong_by: i64) {
     assert!(client.command(&["SET", mortal, "v", "EXAT", &later.to_string()]).is_ok());
     let left = client.command(&["TTL", mortal]).integer();
     assert!((90..=100).contains(&left), "{left} of 100 seconds are left");
+    // Other leaders go by the same time.
+    for node in ["1", "2"] {
+        let moved = cluster.ctl(&["leader", "transfer", "1", node]);
+        assert!(moved.status.success(), "{}", outside::text(&moved));
+        assert!(client.command(&["TTL", mortal]).integer() > 0, "at node {node}");
+    }
     let at = client.command(&["EXPIRETIME", mortal]).integer();
     assert!((later - 2..=later + 2).contains(&at), "it expires at {at} instead of {later}");
     // A backup has it by the clocks too, also of a key that is restored in pieces.
@@ -151,4 +158,18 @@ fn clocks_that_were_ahead_and_are_set_right_hold_up_nobody() {
 #[test]
 fn clocks_that_were_behind_and_are_set_right_hold_up_nobody() {
     set_right(-7_200);
+}
+
+#[test]
+fn a_wrong_clock_is_told_of() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let Some(clocks) = Clocks::ahead_by(folder.path(), 600) else { return };
+    let cluster = ByHand::start(gate::little(), [(3, clocks.given())].into());
+    let told = || outside::text(&cluster.ctl(&["status"]));
+    eventually("only that one is wrong", || {
+        let told = told();
+        told.contains("node 3: its clock is") && told.matches("its clock is").count() == 1
+    });
+    clocks.set(0);
+    eventually("it is right", || !told().contains("its clock is"));
 }

@@ -188,7 +188,8 @@ impl Node {
         let (mono, wall) = (self.clock.mono(now), self.clock.wall(now));
         let driver = group.and_then(|group| self.process.as_ref()?.driver(group));
         let voters = driver.map_or(&[][..], |driver| &driver.membership().voters);
-        Now { mono, median: self.clocks.median(self.id, voters, wall, mono) }
+        let past = driver.map(|driver| driver.stamped()).unwrap_or_default();
+        Now { mono, median: self.clocks.median(self.id, voters, wall, mono, past) }
     }
 
     /// The Raft clock moves on. Who sleeps is not ticked.

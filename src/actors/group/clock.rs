@@ -3,6 +3,9 @@
 //! Expiry is judged by this *replicated* time alone. So it never runs backwards, a leader takes it from
 //! the median of its voters' clocks (one node in the year 2099 must not expire every key), and while it
 //! leads it lets it advance no faster and no slower than time really passes, but for a small part.
+//!
+//! Only clocks that are far ahead are followed at a leap, within seconds. The next leader would make that leap in any case, and it
+//! would take from the life of all keys that were written until then.
 
 use crate::time::{MonoMillis, UnixMillis};
 
@@ -17,6 +20,9 @@ const STRETCH_MILLIS: u64 = 1_000;
 /// So far may replicated time be from the voters' clocks before deadlines are told in the one and
 /// kept in the other, milliseconds: less is how far clocks differ anyway.
 pub(super) const APART_MILLIS: u64 = 1_000;
+/// Clocks that are further ahead are followed so long after the last stamp that they agreed with, milliseconds. So a
+/// busy group outlasts a moment of wrong clocks, and a native client that is refused meanwhile still has time.
+const LEAP_MILLIS: u64 = 3_000;
 
 /// See the module's first lines.
 #[derive(Clone, Copy, Debug, Default)]
@@ -26,6 +32,8 @@ pub(super) struct StampClock {
     reached: Option<MonoMillis>,
     /// Where the present stretch of a lead began, on both clocks.
     stretch: Option<(MonoMillis, UnixMillis)>,
+    /// When a stamp of this lead was last not far behind the clocks.
+    level_at: MonoMillis,
 }
 
 impl StampClock {
@@ -51,6 +59,11 @@ impl StampClock {
         }
     }
 
+    /// The newest time that was stamped or applied here.
+    pub(super) fn newest(&self) -> UnixMillis {
+        self.newest
+    }
+
     /// The replica no longer leads: the next lead starts from the voters' clocks again.
     pub(super) fn reset(&mut self) {
         self.stretch = None;
@@ -69,9 +82,7 @@ impl StampClock {
             // the clocks are behind, time has gone on under the leader before, as slowly as it may.
             let idle = self.reached.map_or(0, |reached| now.since(reached));
             let steady = self.newest.0.saturating_add(idle - idle / CATCH_UP_DIVISOR);
-            self.reach(median?.max(UnixMillis(steady)), now);
-            self.stretch = Some((now, self.newest));
-            return Some(self.newest);
+            return Some(self.leap(median?.max(UnixMillis(steady)), now));
         };
         let passed = now.since(since);
         let steady = began.0.saturating_add(passed);
@@ -79,12 +90,23 @@ impl StampClock {
         let most = steady.saturating_add(part + CATCH_UP_SLACK_MILLIS);
         // With no median (a partition), time goes on by itself.
         let wanted = median.map_or(steady, |median| median.0);
+        if wanted <= most.saturating_add(APART_MILLIS) {
+            self.level_at = now;
+        } else if now.since(self.level_at) >= LEAP_MILLIS {
+            return Some(self.leap(UnixMillis(wanted), now));
+        }
         let stamp = wanted.min(most).max(steady - part);
         self.reach(UnixMillis(stamp), now);
         if passed >= STRETCH_MILLIS {
             self.stretch = Some((now, self.newest));
         }
         Some(self.newest)
+    }
+
+    fn leap(&mut self, to: UnixMillis, now: MonoMillis) -> UnixMillis {
+        self.reach(to, now);
+        (self.stretch, self.level_at) = (Some((now, self.newest)), now);
+        self.newest
     }
 
     /// Replicated time now: what would be stamped.
@@ -94,14 +116,14 @@ impl StampClock {
     }
 
     /// How far replicated time is ahead of the voters' clocks, milliseconds; 0 if they agree, more
-    /// or less.
+    /// or less, or are about to be followed.
     ///
-    /// Clocks that were wrong and are set right leave it ahead, or behind, for hours. People mean
+    /// Clocks that were wrong and are set right leave it ahead for hours. People mean
     /// the clocks when they say when a key is to expire.
     pub(super) fn ahead(&self, median: UnixMillis, now: MonoMillis) -> i64 {
         let time = self.read(Some(median), now).unwrap_or(median);
         let ahead = time.0.cast_signed().saturating_sub(median.0.cast_signed());
-        if ahead.unsigned_abs() > APART_MILLIS { ahead } else { 0 }
+        if ahead > APART_MILLIS.cast_signed() { ahead } else { 0 }
     }
 }
 
@@ -179,6 +201,23 @@ mod tests {
     }
 
     #[test]
+    fn clocks_that_stay_ahead_are_followed_at_a_leap() {
+        let hour = 3_600_000;
+        let stamp = |clock: &mut StampClock, millis, ahead| {
+            clock.stamp(Some(UnixMillis(millis + ahead)), at(millis)).unwrap().0 - millis
+        };
+        let mut busy = StampClock::default();
+        assert_eq!(stamp(&mut busy, 10_000, 0), 0);
+        let mut idle = busy;
+        assert!(stamp(&mut busy, 12_000, hour) < APART_MILLIS);
+        assert_eq!(stamp(&mut busy, 15_000, 0), 0, "they did not stay");
+        assert!(stamp(&mut busy, 14_999 + LEAP_MILLIS, hour) < APART_MILLIS);
+        assert_eq!(stamp(&mut busy, 15_000 + LEAP_MILLIS, hour), hour);
+        assert_eq!(stamp(&mut busy, 15_001 + LEAP_MILLIS, hour), hour);
+        assert_eq!(stamp(&mut idle, 60_000, hour), hour);
+    }
+
+    #[test]
     fn a_partitioned_leader_goes_on_by_elapsed_time() {
         let mut clock = StampClock::new(UnixMillis(0));
         clock.stamp(Some(UnixMillis(1_000)), at(0));
@@ -197,6 +236,6 @@ mod tests {
         // The other way round: the clocks were behind while it led.
         let mut clock = StampClock::new(UnixMillis(0));
         clock.stamp(Some(UnixMillis(1_000)), at(0));
-        assert_eq!(clock.ahead(UnixMillis(7_201_000), at(0)), 5 - 7_200_000);
+        assert_eq!(clock.ahead(UnixMillis(7_201_000), at(0)), 0, "it will be level with them");
     }
 }

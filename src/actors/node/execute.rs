@@ -2,7 +2,7 @@
 //! for one group together, so that their replies have one bound.
 //!
 //! These clients number their writes themselves, and say by their own clocks until when a write may
-//! be sent again. A group judges that by its own time, which may be hours away from all clocks:
+//! be sent again. A group judges that by its own time, which may be hours ahead of all clocks:
 //! they were wrong and have been set right. Who is refused because of it is asked again for as long
 //! as was meant.
 
@@ -87,23 +87,23 @@ async fn answer(router: &Router, asks: Vec<Ask>, recall: &Recall) -> AdminRespon
 
 async fn carry_out(router: &Router, units: Vec<(Target, Work)>, recall: &Recall) -> Vec<Outcome> {
     let mut outcomes = submit(router, units.clone(), recall).await;
-    // If this node's clock is right and that of most is not, they may just have been set, and not have said so yet.
-    let is_cured = |clock| {
-        let mut all = units.iter().zip(&outcomes);
-        all.any(|((_, work), outcome)| in_group_time(outcome, work, clock).is_some())
-    };
-    let (began, mut clock) = (Instant::now(), router.clock());
-    while !is_cured(clock) && is_cured(router.shared().wall()) && began.elapsed() < HEARD {
-        tokio::time::sleep(limits::TICK).await;
-        clock = router.clock();
-    }
-    let (places, again): (Vec<usize>, Vec<_>) = units
-        .into_iter()
-        .enumerate()
-        .filter_map(|(place, (target, work))| {
-            Some((place, (target, in_group_time(&outcomes[place], &work, clock)?)))
+    let cured = |clock: &dyn Fn(Target) -> UnixMillis| -> (Vec<usize>, Vec<_>) {
+        let all = units.iter().zip(&outcomes).enumerate();
+        all.filter_map(|(place, ((target, work), outcome))| {
+            Some((place, (*target, in_group_time(outcome, work, || clock(*target))?)))
         })
-        .unzip();
+        .unzip()
+    };
+    let began = Instant::now();
+    let (places, again) = loop {
+        let by_group = cured(&|target| router.clock_of(target));
+        // If this node's clock is right and that of most is not, they may just have been set, and not have said so yet.
+        let may_come = || !cured(&|_| router.shared().wall()).0.is_empty();
+        if !by_group.0.is_empty() || !may_come() || began.elapsed() >= HEARD {
+            break by_group;
+        }
+        tokio::time::sleep(limits::TICK).await;
+    };
     if !again.is_empty() {
         for (place, outcome) in places.into_iter().zip(submit(router, again, recall).await) {
             outcomes[place] = outcome;
@@ -181,13 +181,17 @@ fn for_client(reply: Reply, news: &mut Vec<News>) -> Reply {
 }
 
 /// The work as the group should have been given it, if it was refused because of the group's time
-/// alone. What is too old by the nodes' clocks as well stays refused: it may have been carried out,
-/// and be forgotten.
-fn in_group_time(outcome: &Outcome, work: &Work, clock: UnixMillis) -> Option<Work> {
+/// alone. What is too old by the clocks of its nodes as well stays refused: it may have been carried out,
+/// and be forgotten. So does what a group refuses that is behind: it is about to catch up, and would forget it then.
+fn in_group_time(
+    outcome: &Outcome,
+    work: &Work,
+    clock: impl FnOnce() -> UnixMillis,
+) -> Option<Work> {
     let Outcome::Done(replies) = outcome else { return None };
     let [Reply::Error(error)] = replies.as_slice() else { return None };
-    let time = refused_by_time(error)?;
-    let mut work = work.clone();
+    let (time, clock) = (refused_by_time(error)?, clock());
+    let mut work = (time > clock).then(|| work.clone())?;
     let Work::Keys(asks) = &mut work else { return None };
     let session = asks.first_mut()?.session.as_mut()?;
     let left = session.expires.0.checked_sub(clock.0)?;
@@ -236,10 +240,12 @@ mod tests {
         let refused = |why: &str| Outcome::Done(vec![ReplyError::outcome_unknown(why).into()]);
         let old = refused("the request is too old by the group's time, 7200000ms");
         let clock = UnixMillis(10_000);
-        let moved = |outcome: &Outcome, at| in_group_time(outcome, &expires(at), clock);
+        let moved = |outcome: &Outcome, at| in_group_time(outcome, &expires(at), || clock);
         assert_eq!(moved(&old, 70_000), Some(expires(7_260_000)));
         assert_eq!(moved(&old, 10_000), None, "it is too old by any clock");
         assert_eq!(moved(&old, 9_999_999), None, "its client's clock is wrong");
+        let behind = refused("the request expires too late by the group's time, 5ms");
+        assert_eq!(moved(&behind, 70_000), None);
         assert_eq!(moved(&refused("it was answered before"), 70_000), None);
         assert_eq!(moved(&Outcome::Done(vec![Reply::Ok]), 70_000), None);
     }

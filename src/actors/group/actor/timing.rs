@@ -77,8 +77,9 @@ impl GroupActor {
             }
             _ => {
                 let shared = &self.seed.shared;
+                let (wall, past) = (shared.wall(), core.driver.stamped());
                 let median =
-                    shared.peers.clocks.median(shared.node, &core.voters, shared.wall(), mono);
+                    shared.peers.clocks.median(shared.node, &core.voters, wall, mono, past);
                 self.median = Some((mono, median));
                 median
             }

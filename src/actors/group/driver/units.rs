@@ -199,7 +199,13 @@ impl Driver {
         self.clock.read(now.median, now.mono)
     }
 
-    /// How far that is ahead of the voters' clocks. Those who answer are told when it changes.
+    /// The newest time in the group's entries, as far as they are known here.
+    #[must_use]
+    pub fn stamped(&self) -> UnixMillis {
+        self.clock.newest()
+    }
+
+    /// How far the group's time is ahead of the voters' clocks. Those who answer are told when it changes.
     fn look_ahead(&mut self, now: Now, out: &mut Effects) -> i64 {
         let ahead = now.median.map_or(self.ahead, |median| self.clock.ahead(median, now.mono));
         if ahead.abs_diff(self.ahead) > APART_MILLIS {

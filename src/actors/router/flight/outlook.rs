@@ -85,6 +85,15 @@ impl Router {
         inner.clock(inner.shared.mono())
     }
 
+    /// The same among the nodes of one group, whose time follows them alone.
+    pub(crate) fn clock_of(&self, target: Target) -> UnixMillis {
+        let inner = self.fresh();
+        let known = inner.routing.as_ref().zip(inner.group(target));
+        let info = known.and_then(|(routing, group)| routing.table().groups.get(&group));
+        let nodes = info.map_or(&inner.nodes, |info| &info.replicas);
+        inner.shared.agreed_wall(nodes, inner.shared.mono())
+    }
+
     /// The node that leads a group, as far as this node knows.
     #[must_use]
     pub fn leader(&self, group: GroupId) -> Option<NodeId> {
