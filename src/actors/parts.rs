@@ -12,7 +12,9 @@ use crate::age::Ages;
 use crate::ids::GroupId;
 use crate::net::message::Answer;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{
+    AtomicBool, AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed,
+};
 use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedSender;
@@ -37,6 +39,9 @@ pub struct Life {
     /// Since the last connection was made, a peer has said that this node was removed. Written by the endpoint's
     /// thread.
     pub(super) dismissed: AtomicBool,
+    /// The last peer that has said that this node is barred for ever, unless it has connected since; else 0. Written by
+    /// the same.
+    pub(super) barred_by: AtomicU32,
     /// Seconds that the wall clock is said to be ahead, for tests. Written by the admin's side.
     pub shift: AtomicI64,
 }

@@ -159,7 +159,15 @@ impl Shared {
     /// What most of these nodes take for the time, if that is known: this machine's clock may be the wrong one.
     pub fn agreed_wall(&self, nodes: &[NodeId], now: MonoMillis) -> UnixMillis {
         let wall = self.wall();
-        self.peers.clocks.median(self.node, nodes, wall, now).unwrap_or(wall)
+        self.peers.clocks.median(self.node, nodes, wall, now, UnixMillis(0)).unwrap_or(wall)
+    }
+
+    /// How far this machine's clock is ahead of what most nodes take for the time, milliseconds.
+    pub(crate) fn clock_ahead(&self) -> i64 {
+        let routing = self.routing();
+        let nodes = Vec::from_iter(routing.iter().flat_map(|it| it.table().nodes.keys().copied()));
+        let agreed = self.agreed_wall(&nodes, self.mono());
+        self.wall().0.cast_signed().saturating_sub(agreed.0.cast_signed())
     }
 
     /// This machine's wall clock in Unix microseconds.
@@ -178,11 +186,15 @@ impl Shared {
 
     /// Whether this node was removed, by the word of a peer: nobody sends it the table that says so.
     pub fn is_dismissed(&self) -> bool {
-        self.life.dismissed.load(Ordering::Relaxed)
-            && self.routing().is_some_and(|routing| {
-                let config = routing.table().groups.get(&GroupId::CONFIG).into_iter();
-                !config.flat_map(|info| &info.replicas).any(|node| self.peers.is_connected(*node))
-            })
+        // Whoever else is there: after a recovery those that were given up may be a majority of the old table.
+        self.life.barred_by.load(Ordering::Relaxed) != 0
+            || self.life.dismissed.load(Ordering::Relaxed)
+                && self.routing().is_some_and(|routing| {
+                    let config = routing.table().groups.get(&GroupId::CONFIG).into_iter();
+                    !config
+                        .flat_map(|info| &info.replicas)
+                        .any(|node| self.peers.is_connected(*node))
+                })
     }
 
     /// A newer table is known.
@@ -326,7 +338,12 @@ impl Shared {
         let guesses = &self.finding.guesses;
         for (group, info) in &table.groups {
             let state = groups.entry(*group).or_default();
-            if !info.replicas.contains(&self.node) && state.leader != Some(self.node) {
+            if info.replicas.contains(&self.node) {
+                // A new member has heard of nobody yet.
+                if state.term == Term(0) {
+                    state.leader = guesses.claimant(*group);
+                }
+            } else if state.leader != Some(self.node) {
                 // Nodes of earlier releases claim nothing.
                 let there = info.replicas.iter().filter(|node| alive.contains(node)).count();
                 let may_lead = there >= majority(info.replicas.len());

@@ -140,7 +140,15 @@ impl<'a> Health<'a> {
                 Some(Problem { group: Some(id.0), node, what: format!("its replica {why}") })
             })
         });
-        leaderless.chain(self.troubled_nodes()).chain(weak).collect()
+        let wishes = self.table.iter().flat_map(|table| &table.groups);
+        let single = wishes.filter(|(_, info)| info.recovery.is_some() && info.replicas.len() == 1);
+        let single = single.map(|(id, _)| {
+            Problem::of_group(
+                *id,
+                "has a single replica since it was recovered: see `eraftctl replica add`",
+            )
+        });
+        leaderless.chain(self.troubled_nodes()).chain(weak).chain(single).collect()
     }
 
     fn troubled_nodes(&self) -> Vec<Problem> {

@@ -133,6 +133,82 @@ fn a_group_that_lost_its_majority_goes_on_and_its_past_is_refused() {
     read(&cluster, LOST[0], "lost", false);
 }
 
+/// A cluster that has lost two nodes.
+fn bereft() -> Cluster {
+    let cluster = Cluster::start_calm();
+    cluster.wait_until_whole(Duration::from_secs(30));
+    LOST.into_iter().for_each(|node| cluster.kill(node));
+    cluster
+}
+
+fn goes_on(nodes: &Nodes, group: u64) {
+    eventually("nothing is in the way", || {
+        let shown = recover(nodes, group, &["--json"]);
+        serde_json::from_slice::<Value>(&shown.stdout).is_ok_and(|it| it["obstacle"].is_null())
+    });
+    confirm(nodes, group);
+    leads(nodes, group);
+}
+
+#[test]
+fn a_majority_that_was_removed_and_comes_back_serves_nobody() {
+    let mut cluster = bereft();
+    GROUPS.into_iter().for_each(|group| goes_on(&cluster, group));
+    for node in LOST.map(|node| node.to_string()) {
+        for words in [&["node", "drain", &node, "--wait"][..], &["node", "remove", &node]] {
+            let done = cluster.ctl(&[&["--timeout", "60"], words].concat());
+            assert!(done.status.success(), "{}", outside::text(&done));
+        }
+    }
+    let told = outside::text(&cluster.ctl(&["status"]));
+    assert!(told.contains("groups 0, 1, 2: has a single replica"), "{told}");
+    for node in LOST {
+        cluster.revive(node);
+    }
+    for (node, other) in [(LOST[0], LOST[1]), (LOST[1], LOST[0])] {
+        let connected = format!("eraft_peer_connected{{peer=\"{other}\"}} 1");
+        eventually("it is told, and has found the other one", || {
+            cluster.log_of(node).contains("a peer says")
+                && cluster.http_get(node, "/metrics").1.contains(&connected)
+        });
+        let refusal = cluster.client(node).line("SET k v");
+        assert!(refusal.text().contains("removed"), "{refusal}");
+        assert_eq!(cluster.http_get(node, "/readyz").0, 503);
+        let certs = cluster.folder.join("certs").display().to_string();
+        let got = ctl::run(&[
+            "--endpoint",
+            &cluster.plain(node),
+            "--certs",
+            &certs,
+            "--timeout",
+            "2",
+            "get",
+            "k",
+        ]);
+        assert!(outside::text(&got).contains("removed"), "{}", outside::text(&got));
+    }
+}
+
+#[test]
+fn nodes_that_run_with_empty_disks_are_not_in_the_way() {
+    let mut cluster = bereft();
+    for node in LOST {
+        fs::remove_dir_all(home(&cluster, node)).expect("the disk is wiped");
+        fs::create_dir(home(&cluster, node)).expect("and is there again");
+        cluster.revive(node);
+    }
+    eventually("both are back", || {
+        let others = report(&cluster, 1)["others"].clone();
+        others.as_array().is_some_and(|all| all.iter().all(|one| one["connected"] == true))
+    });
+    goes_on(&cluster, 0);
+    cluster.wait_for_status("their disks are taken", Duration::from_secs(60), |status| {
+        status.nodes.len() == usize::from(NODES)
+            && status.nodes.iter().all(|node| node.troubles.is_empty())
+    });
+    goes_on(&cluster, 1);
+}
+
 /// Waits until a new leader answers.
 fn read_in_time(nodes: &Nodes, through: u16, name: &str) {
     eventually("somebody leads each group", || {

@@ -11,7 +11,7 @@ use super::settings::LogFilter;
 use crate::actors::config;
 use crate::actors::group::event::Event;
 use crate::actors::group::message::GroupMessage;
-use crate::actors::identity::Kinship;
+use crate::actors::identity::{DISMISSED, Kinship};
 use crate::actors::levels;
 use crate::actors::process;
 use crate::actors::router::{Mode, Router, Settled, Target};
@@ -29,6 +29,9 @@ use std::path::PathBuf;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 use tokio::sync::{mpsc, oneshot};
+
+/// A clock that is so far from the others is told of. What is heard of those is a few seconds late at worst.
+const CLOCK_WRONG_SECONDS: i64 = 10;
 
 /// A clock can be shifted by a year.
 const SHIFT_SECONDS_MAX: i64 = 366 * 86_400;
@@ -74,6 +77,8 @@ impl Admin {
             AdminRequest::Vitals => AdminResponse::Vitals(Box::new(self.meter.vitals())),
             AdminRequest::Samples => AdminResponse::Samples(self.meter.samples()),
             AdminRequest::Log(filter) => self.log(filter, &author),
+            // What it has may be the past of the cluster, or another present.
+            _ if self.shared.is_dismissed() => AdminResponse::Failed(DISMISSED.into()),
             AdminRequest::Init { data_groups, replication } => {
                 match self.birthplace.init(data_groups, replication).await {
                     Ok((cluster, existed)) => AdminResponse::Initialised { cluster, existed },
@@ -228,7 +233,7 @@ impl Admin {
         }
     }
 
-    /// What is wrong with who this node is, or who others say they are.
+    /// What is wrong with who this node is, who others say they are, or with its clock.
     fn troubles(&self, disk: Incarnation) -> Vec<String> {
         let shared = &self.shared;
         let mut troubles = Vec::new();
@@ -241,7 +246,15 @@ impl Admin {
             Kinship::Barred => troubles.push(
                 "its disk was replaced by another one, and is barred for ever: stop this process".into(),
             ),
+            _ if shared.is_dismissed() => troubles.push(DISMISSED.into()),
             Kinship::Unknown | Kinship::Peer => {}
+        }
+        let ahead = shared.clock_ahead() / 1_000;
+        if ahead.abs() >= CLOCK_WRONG_SECONDS {
+            let (seconds, side) = (ahead.abs(), if ahead > 0 { "ahead of" } else { "behind" });
+            troubles.push(format!(
+                "its clock is {seconds} s {side} the median of the nodes' clocks: run NTP on all of them"
+            ));
         }
         for (peer, disk) in shared.peers.links.all() {
             if !shared.kinship(peer, disk).counts() {

@@ -307,6 +307,7 @@ impl Inbound for NodeInbound {
     fn connected(&self, peer: NodeId, hello: &Hello, _: u16) {
         self.shared.peers.links.opened(peer, hello.incarnation);
         self.shared.life.dismissed.store(false, Relaxed);
+        let _ = self.shared.life.barred_by.compare_exchange(peer.0, 0, Relaxed, Relaxed);
         let is_stranger = !self.shared.kinship(peer, hello.incarnation).counts();
         metrics::peer_stranger(peer, is_stranger);
         if is_stranger {
@@ -355,7 +356,10 @@ impl Inbound for NodeInbound {
         self.shared.hub.untaken_bytes()
     }
 
-    fn dismissed(&self, peer: NodeId) {
+    fn dismissed(&self, peer: NodeId, is_barred: bool) {
+        if is_barred {
+            self.shared.life.barred_by.store(peer.0, Relaxed);
+        }
         if !self.shared.life.dismissed.swap(true, Relaxed) {
             tracing::error!(%peer, "a peer says that {DISMISSED}");
         }

@@ -106,7 +106,15 @@ fn report(shared: &Shared, group: GroupId, survivor: &Survivor) -> RecoveryRepor
 
 /// A majority that can be reached elects a leader by itself.
 fn reachable(shared: &Shared, membership: &Membership) -> Option<String> {
-    let here = |node| Some(node == shared.node || shared.peers.is_connected(node));
+    let routing = shared.routing();
+    // A node that runs with an empty disk is a stranger until the config group has barred its old one.
+    let is_lost = |node| {
+        let known = routing.as_ref().zip(membership.disk(node));
+        !shared.kinship_of(node).counts()
+            || known.is_some_and(|(routing, disk)| routing.table().barred.contains(&(node, disk)))
+    };
+    let here =
+        |node| Some(node == shared.node || shared.peers.is_connected(node) && !is_lost(node));
     (joint_vote(membership, here) == VoteResult::Won).then(|| {
         "a majority of its nodes is connected to this one, and should elect a leader by itself. If their \
          replicas are lost although the nodes run, stop those nodes first"
