@@ -41,8 +41,10 @@ pub struct Board {
     pub belongs: AtomicBool,
     /// It votes, and has had everything that its group had when it asked.
     pub fresh: AtomicBool,
-    /// It is seconds behind with its entries, or was offered a snapshot and has not applied as much yet.
+    /// It is seconds behind with its entries.
     pub lags: AtomicBool,
+    /// It was offered a snapshot, and has not applied as much yet.
+    pub awaits_snapshot: AtomicBool,
     /// The disk by which it is known to its group; 0 until that is read from the log.
     disk: AtomicU64,
     /// Names the request to be let go that its replica would make now.

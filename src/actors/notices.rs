@@ -11,6 +11,7 @@ use crate::net::message::{PeerMessage, PortMessage, Tally};
 use crate::net::turnstile;
 use crate::shard::Table;
 use bytes::Bytes;
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering::Relaxed;
 
 /// Short messages that come together are cut into so many frames at most.
@@ -99,16 +100,22 @@ fn invalidate(shared: &Shared, group: GroupId, index: Index, keys: Option<&[Byte
     }
 }
 
-/// Whether a replica here applies what its group commits.
-pub(super) fn keeps_up(shared: &Shared, board: &Board) -> bool {
-    let is_led = || board.leader().is_some_and(|node| !shared.is_mute(node));
-    let health = shared.health();
-    // It applies nothing that its own disk has not synced.
-    let is_stopped = board.failed.load(Relaxed) || health.stuck;
-    // A follower without room drops entries, and stays fresh under the same leader.
-    let is_behind =
-        !board.fresh.load(Relaxed) || board.lags.load(Relaxed) || health.append_max.is_some();
-    (board.leads() || !is_behind && is_led()) && !is_stopped
+/// The groups whose replicas here apply what is committed.
+pub(super) fn keeping_up(shared: &Shared) -> BTreeSet<GroupId> {
+    let (boards, health) = (shared.boards(), shared.health());
+    // A peer sends one snapshot at a time. Other replicas may wait for their turn, and hear nothing but heartbeats.
+    let awaiting = boards.values().filter(|board| board.awaits_snapshot.load(Relaxed));
+    let senders = BTreeSet::from_iter(awaiting.filter_map(|board| board.leader()));
+    let keeps_up = |board: &Board| {
+        let is_fed = |node| !shared.is_mute(node) && !senders.contains(&node);
+        // It applies nothing that its own disk has not synced.
+        let is_stopped = board.failed.load(Relaxed) || health.stuck;
+        // A follower without room drops entries, and stays fresh under the same leader.
+        let is_behind =
+            !board.fresh.load(Relaxed) || board.lags.load(Relaxed) || health.append_max.is_some();
+        (board.leads() || !is_behind && board.leader().is_some_and(is_fed)) && !is_stopped
+    };
+    boards.iter().filter(|(_, board)| keeps_up(board)).map(|(group, _)| *group).collect()
 }
 
 /// A peer's ports have said something.
@@ -128,9 +135,8 @@ pub(super) fn hear(shared: &Shared, from: NodeId, number: u64, message: PortMess
         PortMessage::Bulletin(bulletin) => shared.hub.give(bulletin, shared.mono()),
         PortMessage::Use(key) => shared.uses.of(&key).into(),
         PortMessage::Follow(mut groups) => {
-            groups.retain(|group| {
-                shared.replica(*group).is_some_and(|it| keeps_up(shared, &it.board))
-            });
+            let here = keeping_up(shared);
+            groups.retain(|group| here.contains(group));
             let served: Vec<_> = groups.iter().map(|group| u64::from(group.0)).collect();
             // The asker never uses the number of a question again.
             [vec![shared.feeds.renew(from, groups, shared.mono(), number)], served].concat()

@@ -8,15 +8,18 @@ use nix::sys::signal::Signal;
 use crate::cluster::Cluster;
 use crate::gate;
 use crate::metrics::samples;
+use crate::moves::ctl;
 use crate::nodes::{NODES, Nodes};
 use crate::process;
 use crate::resp::request;
-use crate::status::{Group, Status};
+use crate::status::Group;
 use crate::talk::eventually;
+use crate::tracking::Cache;
 
 const VALUE_BYTES: usize = 64 * 1024;
 /// All keys are of one bucket, so of one group; more than the log that a group keeps for those who are away.
 const KEYS: usize = 1_400;
+const TAG: &str = "{one}";
 const BYTES: f64 = (KEYS * VALUE_BYTES) as f64;
 /// Slow enough to be caught in the middle, MiB per second.
 const RATE: &str = "8";
@@ -36,11 +39,11 @@ fn a_snapshot_goes_on_after_its_link_was_cut() {
     let known = status.groups.iter().map(Group::commit).max().expect("there are groups") + 1;
     cluster.kill(victim);
     // Until what it lacks is in nobody's log any more: that depends on when the state was written to disk.
-    write(&cluster, sender);
+    write(TAG, &cluster, sender);
     let deadline = Instant::now() + Duration::from_secs(60);
-    while !is_behind(&cluster.status(), victim, known) {
+    while !cluster.status().groups.iter().any(|group| has_let_go(group, victim, known)) {
         assert!(Instant::now() < deadline, "the log is still there\n{}", cluster.node_logs());
-        write(&cluster, sender);
+        write(TAG, &cluster, sender);
     }
 
     cluster.wait_until_settled();
@@ -92,29 +95,57 @@ fn a_snapshot_goes_on_after_its_link_was_cut() {
     }
 }
 
-/// Whether one group's replicas on the other nodes have all let go of what came after this index.
-fn is_behind(status: &Status, victim: u16, known: u64) -> bool {
-    status.groups.iter().any(|group| {
-        let mut others = group.replicas.iter().filter(|replica| replica.node != victim);
-        others.all(|replica| replica.first > known + 1)
-    })
+#[test]
+#[ignore = "long, and alone on the machine: run with --ignored"]
+fn no_copy_stays_out_of_date_while_a_replica_waits_for_its_turn() {
+    // A snapshot takes longer than a client waits.
+    let cluster = Cluster::start_with(gate::whole(), &["--snapshot-rate", "1"]);
+    for group in ["1", "2"] {
+        ctl(&cluster, &["leader", "transfer", group, "1"]);
+    }
+    let status = cluster.wait_until_whole(Duration::from_secs(30));
+    let known = status.data_groups().map(Group::commit).max().expect("there are groups") + 1;
+    let (tags, victim) = (["{a}", "{b}"], cluster.process(3));
+    process::signal(victim, Signal::SIGSTOP);
+    let deadline = Instant::now() + Duration::from_secs(120);
+    while !cluster.status().data_groups().all(|group| has_let_go(group, 3, known)) {
+        assert!(Instant::now() < deadline, "the log is still there\n{}", cluster.node_logs());
+        tags.iter().for_each(|tag| write(tag, &cluster, 1));
+    }
+    process::signal(victim, Signal::SIGCONT);
+    eventually("a part of one snapshot has come", || {
+        total(&cluster, 3, "eraft_snapshot_received_bytes_total") > f64::from(4 << 20)
+    });
+    for tag in tags {
+        let key = format!("{tag}:0");
+        let mut cache = Cache::of(&key, cluster.client(3), "");
+        assert!(cluster.client(1).command(&["SET", &key, "new"]).is_ok());
+        cache.comes_to("new");
+    }
+    assert!(total(&cluster, 3, "eraft_snapshots_installed_total") == 0.0, "they came too soon");
+}
+
+/// Whether a group's replicas on the other nodes have all let go of what came after this index.
+fn has_let_go(group: &Group, victim: u16, known: u64) -> bool {
+    let mut others = group.replicas.iter().filter(|replica| replica.node != victim);
+    others.all(|replica| replica.first > known + 1)
 }
 
 fn key(n: usize) -> String {
-    format!("{{one}}:{n}")
+    format!("{TAG}:{n}")
 }
 
 fn value(n: usize) -> String {
     format!("{n:0>16}").repeat(VALUE_BYTES / 16)
 }
 
-fn write(nodes: &Nodes, through: u16) {
+fn write(tag: &str, nodes: &Nodes, through: u16) {
     let mut client = nodes.client(through);
     for n in (0..KEYS).step_by(8) {
         let some = n..(n + 8).min(KEYS);
         let bytes: Vec<u8> = some
             .clone()
-            .flat_map(|n| request(&[b"SET", key(n).as_bytes(), value(n).as_bytes()]))
+            .flat_map(|n| request(&[b"SET", format!("{tag}:{n}").as_bytes(), value(n).as_bytes()]))
             .collect();
         client.send(&bytes).expect("the node takes it");
         for _ in some {

@@ -7,25 +7,31 @@ use crate::resp::Client;
 use crate::talk::{next, says, until};
 use crate::tracer::Tracer;
 
-/// A client that keeps a copy of `k`.
+/// A client that keeps a copy of one key.
 pub(crate) struct Cache {
     client: Client,
+    key: String,
     /// How often it was told of that key by name.
     named: usize,
 }
 
 impl Cache {
-    pub(crate) fn new(mut client: Client, mode: &str) -> Self {
+    /// Of `k`.
+    pub(crate) fn new(client: Client, mode: &str) -> Self {
+        Self::of("k", client, mode)
+    }
+
+    pub(crate) fn of(key: &str, mut client: Client, mode: &str) -> Self {
         client.line("HELLO 3");
         says(&mut client, &format!("CLIENT TRACKING ON{mode}"), "+OK");
-        let mut cache = Self { client, named: 0 };
+        let mut cache = Self { client, key: key.to_owned(), named: 0 };
         cache.read();
         cache
     }
 
     fn read(&mut self) -> String {
         until("the key is read", || {
-            let mut reply = self.client.line("GET k");
+            let mut reply = self.client.command(&["GET", &self.key]);
             while let Reply::Push(_) = reply {
                 reply = self.client.read().expect("the reply comes");
             }
@@ -38,7 +44,7 @@ impl Cache {
         loop {
             let told = next(&mut self.client);
             assert!(told.contains("invalidate"), "{told}");
-            self.named += usize::from(told.contains("\"k\""));
+            self.named += usize::from(told.contains(&format!("{:?}", self.key)));
             if self.read() == value {
                 return;
             }

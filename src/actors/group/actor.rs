@@ -361,12 +361,16 @@ impl GroupActor {
         let handled = guarded(|| core.driver.handle(event, now, effects));
         match handled.and_then(|()| guarded(|| self.carry_out(context))) {
             Ok(()) => {
-                let observes = self.core.as_ref().is_some_and(|core| core.driver.can_observe());
-                self.seed.board.set_observes(observes);
-                let lags = self.core.as_ref().is_some_and(|core| core.driver.lags(self.offered));
-                self.seed.board.lags.store(lags, Relaxed);
-                if let Some(is_fresh) = self.core.as_mut().and_then(|core| core.driver.is_fresh()) {
-                    self.seed.board.fresh.store(is_fresh, Relaxed);
+                if let Some(Core { driver, .. }) = self.core.as_mut() {
+                    let board = &self.seed.board;
+                    board.set_observes(driver.can_observe());
+                    board.lags.store(driver.lags(), Relaxed);
+                    board.awaits_snapshot.store(driver.lacks(self.offered), Relaxed);
+                    if let Some(is_fresh) = driver.is_fresh() {
+                        board.fresh.store(is_fresh, Relaxed);
+                    }
+                } else {
+                    self.seed.board.set_observes(false);
                 }
                 self.keep_time(context);
                 self.set_thrift_alarm(now.mono, context);

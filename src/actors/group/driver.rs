@@ -422,10 +422,16 @@ impl Driver {
         Some(is_fresh && self.raft.membership().is_voter(self.node))
     }
 
-    /// Whether entries have waited for seconds to be applied here, or the one at `offered` is not applied yet.
+    /// Whether entries have waited for seconds to be applied here.
     #[must_use]
-    pub fn lags(&self, offered: Index) -> bool {
-        self.backlog.is_behind() || self.raft.applied_index() < offered
+    pub fn lags(&self) -> bool {
+        self.backlog.is_behind()
+    }
+
+    /// Whether the entry is not applied here yet.
+    #[must_use]
+    pub fn lacks(&self, index: Index) -> bool {
+        self.raft.applied_index() < index
     }
 
     /// Whether [`Event::Measure`] would be of use.

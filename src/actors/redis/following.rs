@@ -4,7 +4,7 @@
 //! asked. Whenever the sources are others than before, something may have been missed, and all copies are out of
 //! date; so they are for as long as a group with buckets has no source.
 
-use crate::actors::notices::keeps_up;
+use crate::actors::notices::keeping_up;
 use crate::actors::rounds::Round;
 use crate::actors::shared::Shared;
 use crate::ids::GroupId;
@@ -40,14 +40,12 @@ impl Following {
 
 impl Sources {
     async fn find(shared: &Arc<Shared>) -> Self {
-        let (routing, boards) = (shared.routing(), shared.boards());
+        let (routing, here) = (shared.routing(), keeping_up(shared));
         let groups = routing
             .iter()
             .flat_map(|routing| routing.table().data_groups())
             .map(|(group, _)| group);
-        let elsewhere: Vec<_> = groups
-            .filter(|group| !boards.get(group).is_some_and(|it| keeps_up(shared, it)))
-            .collect();
+        let elsewhere: Vec<_> = groups.filter(|group| !here.contains(group)).collect();
         if elsewhere.is_empty() {
             return Self::default();
         }

@@ -61,11 +61,11 @@ fn a_leader_takes_no_writes_while_those_of_five_seconds_ago_wait() {
 #[test]
 fn a_follower_declines_the_lead_until_it_has_caught_up() {
     let mut bench = Bench::behind();
-    assert!(bench.driver.lags(Index(0)));
+    assert!(bench.driver.lags());
     bench.hear(MessageBody::TimeoutNow);
     assert_eq!(bench.driver.status().role, Role::Follower);
     bench.catch_up();
-    assert!(!bench.driver.lags(Index(2)) && bench.driver.lags(Index(3)));
+    assert!(!bench.driver.lags() && !bench.driver.lacks(Index(2)) && bench.driver.lacks(Index(3)));
     bench.hear(MessageBody::TimeoutNow);
     assert_eq!(bench.driver.status().role, Role::Leader);
 }
