@@ -49,6 +49,20 @@ fn a_node_names_itself_while_it_serves_and_tells_who_has_died() {
 }
 
 #[test]
+fn a_node_that_is_removed_is_told_of_as_one_that_has_died() {
+    let cluster = Cluster::start_wide(gate::half(), 4, 3);
+    let mut listener = cluster.client(2);
+    until("all are well", || {
+        listener.line("SENTINEL CKQUORUM mymaster").text().starts_with("OK 4").then_some(())
+    });
+    ctl(&cluster, &["--timeout", "60", "node", "drain", "4", "--wait"]);
+    listener.line("SUBSCRIBE +switch-master");
+    ctl(&cluster, &["node", "remove", "4"]);
+    let switch = format!("mymaster {} {}", cluster.plain(4), cluster.plain(2)).replace(':', " ");
+    until("the switch is told", || next(&mut listener).contains(&switch).then_some(()));
+}
+
+#[test]
 fn redis_py_goes_on_with_one_retry() {
     let Some(python) = outside::python_with_redis() else { return };
     let cluster = Cluster::start_plain(gate::half());

@@ -10,7 +10,7 @@ use crate::actors::shared::Shared;
 use crate::actors::tallies;
 use crate::actors::{beat, ear};
 use crate::kv::parse::KillFilter;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -36,7 +36,7 @@ pub(super) async fn run(port: Arc<PortContext>, router: Router) {
 }
 
 async fn each_step(shared: &Shared) {
-    let (mut fit, mut steps) = (BTreeSet::new(), beat::every(STEP));
+    let (mut fit, mut steps) = (BTreeMap::new(), beat::every(STEP));
     loop {
         steps.tick().await;
         sentinel::announce(shared, &mut fit);

@@ -12,7 +12,7 @@ use crate::kv::parse::SentinelCommand;
 use crate::kv::{News, Reply, ReplyError};
 use crate::raft::quorum::majority;
 use crate::shard::{Address, Table, cluster_node_id};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
 
 /// Among the fields of a node.
@@ -99,18 +99,20 @@ fn fit(shared: &Shared) -> BTreeSet<NodeId> {
     peers.chain((!shared.closing.stopping.load(Relaxed)).then_some(shared.node)).collect()
 }
 
-/// Publishes `+switch-master` to this node's clients for each node that was fit at the last look and is no more.
-pub(super) fn announce(shared: &Shared, before: &mut BTreeSet<NodeId>) {
+/// Publishes `+switch-master` to this node's clients for each node that was fit at the last look and is no more. The
+/// addresses are kept with them: one that was removed is in no table.
+pub(super) fn announce(shared: &Shared, before: &mut BTreeMap<NodeId, String>) {
     let Some(routing) = shared.routing() else { return };
     let nodes = Nodes { table: routing.table(), fit: fit(shared) };
-    for gone in before.difference(&nodes.fit).filter(|node| nodes.table.nodes.contains_key(node)) {
-        let Some(master) = nodes.master(shared) else { break };
-        let [old, new] = [*gone, master].map(|node| nodes.address(node).join(" "));
+    let known = nodes.fit.iter().filter(|node| nodes.table.nodes.contains_key(node));
+    let now = BTreeMap::from_iter(known.map(|node| (*node, nodes.address(*node).join(" "))));
+    for (_, old) in before.iter().filter(|(node, _)| !now.contains_key(node)) {
+        let Some(new) = nodes.master(shared).and_then(|master| now.get(&master)) else { break };
         for name in &shared.policies.current().tuning.master_names {
             shared.hub.announce(&News::of_sentinels(format!("{name} {old} {new}").into()));
         }
     }
-    *before = nodes.fit;
+    *before = now;
 }
 
 struct Nodes<'a> {
