@@ -63,7 +63,11 @@ impl Ahead {
             self.full.push_back((full, room));
         }
         let most = PIECE_BYTES - self.last.len();
-        Ok(from.read_buf(&mut (&mut self.last).limit(most)).await? > 0)
+        match from.read_buf(&mut (&mut self.last).limit(most)).await {
+            // What rustls makes of a FIN without `close_notify`. Commands tell their own ends.
+            Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
+            read => Ok(read? > 0),
+        }
     }
 
     /// The piece that came first, if there is any.

@@ -69,7 +69,12 @@ impl PortContext {
         if error.kind() == io::ErrorKind::InvalidData
             && let Some(unsaid) = self.refusals.again()
         {
-            tracing::warn!(%client, unsaid, "a TLS handshake on a Redis port failed: {error}");
+            // OpenSSL 3 marks what `req -x509` makes so, and takes it. webpki has only this name for it.
+            let advice = match error.to_string().contains("CaUsedAsEndEntity") {
+                true => "; issue the client's certificate with `-addext basicConstraints=CA:FALSE`",
+                false => "",
+            };
+            tracing::warn!(%client, unsaid, "a TLS handshake on a Redis port failed: {error}{advice}");
         }
         error
     }

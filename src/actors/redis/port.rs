@@ -15,7 +15,9 @@ use socket2::TcpKeepalive;
 use std::future::Future;
 use std::io::{self, Read, Write};
 use std::net::{SocketAddr, TcpListener};
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Waker};
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -177,7 +179,10 @@ async fn run<S: AsyncRead + AsyncWrite + Unpin>(
     connection: &mut Connection,
     mut stream: S,
 ) -> io::Result<()> {
-    connection.serve(&mut stream).await
+    let ended = connection.serve(&mut stream).await;
+    // Without `close_notify` OpenSSL 3 tells its program of an error. It is sent if that needs no waiting.
+    let _ = Pin::new(&mut stream).poll_shutdown(&mut Context::from_waker(Waker::noop()));
+    ended
 }
 
 /// Counts a connection for as long as it lives, however it ends.

@@ -5,6 +5,7 @@
 
 use super::facts::Facts;
 use super::pem::{Contents, ENCRYPTED};
+use super::point;
 use super::provider::provider;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::ParsedCertificate;
@@ -231,6 +232,7 @@ fn load_pair(
     let keys = keys.chain(first.keys.into_iter().map(|private| (certificate, private)));
     let mut trouble = None;
     for (path, private) in keys {
+        let private = point::completed(private, &certificates);
         let loaded = provider().key_provider.load_private_key(private.clone_key());
         let place = loaded.ok().map(|signing| place_of(&signing, &certificates));
         let (path, why) = match place {

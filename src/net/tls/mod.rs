@@ -12,6 +12,7 @@ mod facts;
 mod identity;
 mod issue;
 mod pem;
+mod point;
 mod provider;
 mod redis;
 mod role;
