@@ -96,17 +96,26 @@ groups:
           description: "See what else uses it, or drain the node."
 
       - alert: EraftCertificateEnds
-        expr: min by (job, instance, file) (eraft_certificate_days_left) < 14
+        expr: min by (job, instance, file) (eraft_certificate_days_left and eraft_certificate_due == 1) < 14
         for: 10m
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.file }} on {{ $labels.instance }} ends in {{ $value | humanize }} days."
           description: "Replace the file; the node needs no restart."
 
+      - alert: EraftClockWrong
+        expr: abs(eraft_clock_ahead_seconds) > 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is {{ $value | humanizeDuration }} from the median of all."
+          description: "Run NTP on all nodes: with a second wrong clock keys expire at wrong times."
+
       - alert: EraftReplicasDiffer
+        # Of those that took part in the last comparison: one that was away still tells of an earlier one.
         expr: >-
-          max by (job, group) (eraft_verify_digest) != min by (job, group) (eraft_verify_digest)
-          and max by (job, group) (eraft_verify_index) == min by (job, group) (eraft_verify_index)
+          count by (job, group) (count_values by (job, group) ("digest", eraft_verify_digest
+          and eraft_verify_index == on (job, group) group_left () max by (job, group) (eraft_verify_index))) > 1
         for: 5m
         labels: { severity: critical }
         annotations:

@@ -188,15 +188,22 @@ pub fn peer_gone(peer: NodeId) {
     }
 }
 
-/// Days that a certificate has left; `None` when it is not in use any more.
-pub fn certificate(file: &Path, number: usize, days_left: Option<f64>) {
+/// Days that a certificate has left, and whether it is due; `None` when it is not in use any more.
+pub fn certificate(file: &Path, number: usize, life: Option<(f64, bool)>) {
     let file = file.display().to_string();
-    match days_left {
-        Some(days) => Kept::get().certificates.insert((file.clone(), number), days),
+    match life {
+        Some((days, _)) => Kept::get().certificates.insert((file.clone(), number), days),
         None => Kept::get().certificates.remove(&(file.clone(), number)),
     };
-    let number = number.to_string();
-    gauge!(CERTIFICATE, "file" => file, "number" => number).set(days_left.unwrap_or(GONE));
+    let (days, due) = life.map_or((GONE, GONE), |(days, is_due)| (days, u8::from(is_due).into()));
+    let labels = [("file", file), ("number", number.to_string())];
+    gauge!(CERTIFICATE, &labels).set(days);
+    gauge!(CERTIFICATE_DUE, &labels).set(due);
+}
+
+/// How far this machine's clock is ahead of the others.
+pub fn clock_ahead(millis: i64) {
+    gauge!(CLOCK).set(as_f64(millis.unsigned_abs()) / if millis < 0 { -1_000.0 } else { 1_000.0 });
 }
 
 /// Days that the first certificate to end has left, by file.

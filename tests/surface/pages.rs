@@ -41,7 +41,7 @@ const METRIC_CHAPTERS: [(&str, &[&str]); 8] = [
     ("Clients", &["connections", "protocol_", "command_", "proxy_", "lease_"]),
     ("Log and state", &["wal_", "apply_", "state_"]),
     ("Disk and memory", &["disk_", "memory_"]),
-    ("Other nodes", &["peer_", "liveness_", "groups_", "config_"]),
+    ("Other nodes", &["peer_", "clock_", "liveness_", "groups_", "config_"]),
     ("Certificates and versions", &[""]),
 ];
 

@@ -119,7 +119,7 @@ impl Calendar {
         let mut warnings = 0;
         for life in lives {
             let left = life.days_left(now);
-            metrics::certificate(&life.file, life.number, Some(left));
+            metrics::certificate(&life.file, life.number, Some((left, life.is_due(now))));
             let place = (life.file.clone(), life.number);
             let due = life.is_due(now).then_some(left.floor() as i64);
             if due.is_some() && said.get(&place).copied().flatten() != due {

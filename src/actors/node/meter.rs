@@ -64,6 +64,7 @@ impl Meter {
             let health = self.shared.health();
             metrics::cluster(routing.table(), |node| health.is_lost(node));
         }
+        metrics::clock_ahead(self.shared.clock_ahead());
         self.page.render()
     }
 
