@@ -131,7 +131,12 @@ async fn prepare(
     dry_run: bool,
 ) -> Result<(ConfigCommand, plan::Document), Refusal> {
     let before = table(survey, None).await?;
-    let command = wish.action.command(wish.planned_on.unwrap_or(before.version))?;
+    let planned_on = wish.planned_on.unwrap_or(before.version);
+    // The command names no version, and would end moves that its plan has not shown.
+    if matches!(wish.action, Action::Cancel { .. }) {
+        before.still_fits(planned_on).map_err(conflict)?;
+    }
+    let command = wish.action.command(planned_on)?;
     let after = before.after(&command).map_err(conflict)?;
     Ok((command, plan::Document::new(&before, &after, dry_run)))
 }

@@ -8,7 +8,7 @@ use super::survey::Survey;
 use super::{change, events, overview, summary};
 use crate::ids::{Bucket, GroupId, TableVersion};
 use crate::limits::BUCKETS;
-use crate::net::http::{Body, HTTP_CONNECTIONS_MAX, Site};
+use crate::net::http::{Body, CONNECTION_TIMEOUT, HTTP_CONNECTIONS_MAX, Site};
 use crate::net::message::{AdminRequest, AdminResponse};
 use crate::report::{history, moves, number, query, stop};
 use crate::shard::{ConfigReply, bucket_of};
@@ -17,6 +17,7 @@ use hyper::header::{ALLOW, HeaderValue};
 use hyper::{Method, Request, StatusCode, Uri};
 use serde_json::json;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 
@@ -24,6 +25,9 @@ use tokio::sync::Semaphore;
 const VIEWERS_MAX: usize = HTTP_CONNECTIONS_MAX / 2;
 /// Versions in the history, unless a number is given.
 const VERSIONS: u32 = 20;
+/// A refusal has to leave while its connection lives. A node would ask a group without a leader for longer.
+const ANSWER_TIME: Duration = CONNECTION_TIMEOUT.saturating_sub(Duration::from_secs(2));
+const LATE: &str = "the cluster has not answered in time; see `eraftctl status`. A change may still happen: see the history";
 
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 /// Path, type, content.
@@ -70,7 +74,10 @@ impl Dashboard {
                     let visitor = door.admit(request.headers(), from, attempts)?;
                     dashboard.answer(visitor, &request).await
                 };
-                answer.await.unwrap_or_else(Refusal::response)
+                let answer = tokio::time::timeout(ANSWER_TIME, answer).await;
+                answer
+                    .unwrap_or_else(|_| Err(Refusal::unavailable(LATE)))
+                    .unwrap_or_else(Refusal::response)
             })
         })
     }

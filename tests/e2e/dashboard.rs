@@ -191,6 +191,8 @@ fn a_change_needs_our_own_origin_and_a_plan_that_still_fits() {
     assert_eq!(get(&cluster, "v1/query")["groups"][2]["desired_count"], 8192);
     assert_eq!(post(&change, &wish, &[]).1["moved_buckets"], 10);
     assert_eq!(post(&change, &wish, &[]).0, 409, "the table has changed since");
+    let cancel = json!({ "action": "cancel", "planned_on": wish["planned_on"] });
+    assert_eq!(post(&change, &cancel, &[]).0, 409, "its plan knew nothing of that move");
     assert_eq!(post(&plan, &json!({ "action": "rebalance" }), &[]).1["changes"], true);
     for (wish, status) in [
         (json!({ "action": "drain", "node": 9 }), 409),
@@ -205,6 +207,12 @@ fn a_change_needs_our_own_origin_and_a_plan_that_still_fits() {
     assert_eq!(curl(&plan, &["-d", &half, "-d", &half]).0, 413);
     let probe = format!("http://{}/healthz", cluster.http(1));
     assert_eq!(curl(&probe, &["-H", "Host: db1.example"]).0, 200, "probes stay open");
+    [2, 3].into_iter().for_each(|node| cluster.kill(node));
+    let (status, refusal) = post(&plan, &json!({ "action": "rebalance" }), &[]);
+    assert!(
+        status == 503 && refusal["error"].is_string(),
+        "without a majority: {status} {refusal}"
+    );
 }
 
 #[test]

@@ -113,7 +113,7 @@ impl Table {
     }
 
     /// A plan that was made on this version is still what was meant.
-    fn still_fits(&self, planned_on: TableVersion) -> Result<(), ConfigRefusal> {
+    pub(crate) fn still_fits(&self, planned_on: TableVersion) -> Result<(), ConfigRefusal> {
         if planned_on >= self.shaped && planned_on <= self.version {
             return Ok(());
         }
