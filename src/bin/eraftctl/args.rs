@@ -70,8 +70,8 @@ pub(crate) enum Command {
     ///
     /// Checks the backup first. Keys that are there already stay as they are, unless --replace
     /// is given; exit code 1: there were some. To have the keys of the backup alone, restore
-    /// into a new cluster, or say FLUSHALL before. If it was ended early, say it again with
-    /// --replace.
+    /// into a new cluster, or say FLUSHALL before. If it was ended early, say the same again;
+    /// the keys that were written are then there already.
     #[command(verbatim_doc_comment)]
     Restore(Restore),
     /// Shows a version of the config table: which group owns which buckets, and where its servers are.

@@ -100,7 +100,10 @@ pub(crate) async fn load(
     let loaded = load_opened(reach, Opened { file, name }, choice, counts).await;
     loaded.map_err(|trouble| match counts.written {
         0 => trouble,
-        _ => Trouble::new(format!("{trouble}. Say it again with --replace to begin anew")),
+        _ => Trouble::new(format!(
+            "{trouble}. Say the same again to go on; without --replace, the keys that were \
+             written count as being there already"
+        )),
     })
 }
 
