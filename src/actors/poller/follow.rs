@@ -378,15 +378,7 @@ impl Follow {
     }
 
     fn place(&mut self, table: &Table, told: &Told<'_>, steps: &mut Vec<Step>) {
-        let well = self.connected_since.iter().filter(|(node, at)| {
-            told.now.since(**at) >= WELL_MILLIS && !told.health.is_lost(**node)
-        });
-        let well: BTreeSet<NodeId> = well.map(|(node, _)| *node).chain([told.node]).collect();
-        let peers = told.health.peers.iter().filter(|(_, peer)| peer.disk_slow);
-        let own = Some(told.node).filter(|_| told.health.slow);
-        let slow: BTreeSet<NodeId> = peers.map(|(node, _)| *node).chain(own).collect();
-        let revision = told.revision;
-        let now = Placement { table: table.stamp(), revision, well, slow };
+        let now = self.placement(table, told);
         // There may be thousands of groups, and mostly nothing has changed.
         if self.settled.as_ref() == Some(&now) {
             return;
@@ -432,6 +424,18 @@ impl Follow {
             *handed = (now, handed.1 + 1);
             steps.push(Step::Transfer(transfer.group, transfer.to));
         }
+    }
+
+    /// What the places of the leads depend on.
+    fn placement(&self, table: &Table, told: &Told<'_>) -> Placement {
+        let well = self.connected_since.iter().filter(|(node, at)| {
+            told.now.since(**at) >= WELL_MILLIS && !told.health.is_lost(**node)
+        });
+        let well: BTreeSet<NodeId> = well.map(|(node, _)| *node).chain([told.node]).collect();
+        let peers = told.health.peers.iter().filter(|(_, peer)| peer.disk_slow);
+        let own = Some(told.node).filter(|_| told.health.slow);
+        let slow: BTreeSet<NodeId> = peers.map(|(node, _)| *node).chain(own).collect();
+        Placement { table: table.stamp(), revision: told.revision, well, slow }
     }
 }
 

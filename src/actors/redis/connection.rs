@@ -258,10 +258,7 @@ impl Connection {
                     Next::Read(0) => return Ok(()),
                     _ if self.caller.entry.is_killed() => return Ok(()),
                     Next::Read(_) | Next::News => {}
-                    Next::MustGo => {
-                        self.bring_last_news(&mut output).await?;
-                        return output.finish(true).await;
-                    }
+                    Next::MustGo => return self.take_leave(&mut output).await,
                     Next::Outstayed => {
                         let why =
                             "the rest of this request did not come, and others wait for its room";
@@ -272,6 +269,15 @@ impl Connection {
                 }
             }
         }
+    }
+
+    /// Ends the connection of a client that may still be sending.
+    async fn take_leave<S: AsyncRead + AsyncWrite + Unpin>(
+        &self,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Result<()> {
+        self.bring_last_news(output).await?;
+        output.finish(true).await
     }
 
     /// Waits for what the client sends.

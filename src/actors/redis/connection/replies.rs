@@ -130,11 +130,10 @@ impl Connection {
         &self,
         output: &mut Output<'_, S>,
     ) -> std::io::Error {
-        let ended = async {
-            self.bring_last_news(output).await?;
-            output.finish(true).await
-        };
-        ended.await.err().unwrap_or_else(|| std::io::ErrorKind::ConnectionAborted.into())
+        self.take_leave(output)
+            .await
+            .err()
+            .unwrap_or_else(|| std::io::ErrorKind::ConnectionAborted.into())
     }
 
     /// Writes what was answered before; the connection ends in place of this error.
