@@ -167,9 +167,13 @@ fn a_majority_that_was_removed_and_comes_back_serves_nobody() {
     }
     for (node, other) in [(LOST[0], LOST[1]), (LOST[1], LOST[0])] {
         let connected = format!("eraft_peer_connected{{peer=\"{other}\"}} 1");
-        eventually("it is told, and has found the other one", || {
+        eventually("it is told, has read its old table, and has found the other one", || {
+            let listens = |at: &String| std::net::TcpStream::connect(at).is_ok();
+            let has_all =
+                |page: String| page.contains("eraft_config_replicas{") && page.contains(&connected);
             cluster.log_of(node).contains("a peer says")
-                && cluster.http_get(node, "/metrics").1.contains(&connected)
+                && [cluster.http(node), cluster.plain(node)].iter().all(listens)
+                && has_all(cluster.http_get(node, "/metrics").1)
         });
         let refusal = cluster.client(node).line("SET k v");
         assert!(refusal.text().contains("removed"), "{refusal}");
