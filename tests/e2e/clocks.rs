@@ -172,4 +172,7 @@ fn a_wrong_clock_is_told_of() {
     });
     clocks.set(0);
     eventually("it is right", || !told().contains("its clock is"));
+    // A node that does not answer tells of nothing either.
+    cluster.wait_until_whole(Duration::from_secs(60));
+    assert!(!told().contains("its clock is"));
 }

@@ -211,14 +211,20 @@ fn a_value_that_takes_seconds_to_reach_the_followers_costs_no_lead() {
     assert!(after.has_slow_disk() || status.data_groups().all(is_kept), "{status:?}\n{after:?}");
 }
 
-#[test]
-fn clients_of_a_node_are_answered_while_its_link_is_too_thin_for_the_entries() {
+/// A cluster in which node 1 leads the keys, and each byte towards node 2 takes so long.
+fn with_thin_link(per_byte: Duration) -> (Link, ByHand) {
     let given = Given { advertise: Some(STAND_IN.into()), ..Given::default() };
     let (permit, ports) = (gate::half(), port::dev());
-    let _link = Link::start(ports.redis + 1, 0, Duration::from_nanos(200));
+    let link = Link::start(ports.redis + 1, 0, per_byte);
     let cluster = ByHand::start_at(permit, ports, BTreeMap::from([(2, given)]));
     let output = cluster.ctl(&["leader", "transfer", "1", "1"]);
     assert!(output.status.success(), "{}", outside::text(&output));
+    (link, cluster)
+}
+
+#[test]
+fn clients_of_a_node_are_answered_while_its_link_is_too_thin_for_the_entries() {
+    let (_link, cluster) = with_thin_link(Duration::from_nanos(200));
     let (mut writer, mut reader) = (cluster.client(1), cluster.client(2));
     let value = "v".repeat(128 << 10);
     // More than ten seconds of that link, and faster than it however long a sync takes.
@@ -237,12 +243,7 @@ fn clients_of_a_node_are_answered_while_its_link_is_too_thin_for_the_entries() {
 
 #[test]
 fn large_replies_are_waited_for_while_they_cross_a_thin_link() {
-    let given = Given { advertise: Some(STAND_IN.into()), ..Given::default() };
-    let (permit, ports) = (gate::half(), port::dev());
-    let _link = Link::start(ports.redis + 1, 0, Duration::from_nanos(400));
-    let cluster = ByHand::start_at(permit, ports, BTreeMap::from([(2, given)]));
-    let output = cluster.ctl(&["leader", "transfer", "1", "1"]);
-    assert!(output.status.success(), "{}", outside::text(&output));
+    let (_link, cluster) = with_thin_link(Duration::from_nanos(400));
     // Its entry is small. Together the replies take longer than a command may.
     let last = 4 << 20;
     cluster.client(1).command(&["SETRANGE", "k", &last.to_string(), "v"]);

@@ -73,13 +73,7 @@ fn a_group_that_lost_its_majority_goes_on_and_its_past_is_refused() {
     cluster.revive(SURVIVOR);
     leads(&cluster, 0);
     for group in [1, 2] {
-        eventually("the config group says who goes on", || {
-            let shown = recover(&cluster, group, &["--json"]);
-            serde_json::from_slice::<Value>(&shown.stdout)
-                .is_ok_and(|report| report["obstacle"].is_null())
-        });
-        confirm(&cluster, group);
-        leads(&cluster, group);
+        goes_on(&cluster, group);
     }
     read(&cluster, SURVIVOR, "kept", true);
     read(&cluster, SURVIVOR, "lost", false);
@@ -141,6 +135,7 @@ fn bereft() -> Cluster {
     cluster
 }
 
+/// Recovers a group as soon as that can be done.
 fn goes_on(nodes: &Nodes, group: u64) {
     eventually("nothing is in the way", || {
         let shown = recover(nodes, group, &["--json"]);
