@@ -8,6 +8,7 @@
 //! ```text
 //! Client ──► numbers   which request is this? (client id, sequence, lowest unanswered, expiry)
 //!    │  └──► nodes     who is asked? (one connection per node, the first to answer is kept)
+//!    ├─────► window    how many of the commands go at once? (few, while large replies come slowly)
 //!    └─────► attempt   what did the answer mean? done, again, or no
 //! ```
 //!

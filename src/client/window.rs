@@ -5,7 +5,7 @@
 
 use crate::limits::FRAME_BYTES_MAX;
 
-/// Where less than a frame has come, an attempt asks for replies of about so many bytes.
+/// Where less than half a frame has come, an attempt asks for replies of about so many bytes.
 const REPLIES_BYTES: usize = 16 * 1024 * 1024;
 
 /// See the module's first lines.

@@ -213,6 +213,7 @@ impl Client {
         self.ask_with(frame.into(), within, within).await
     }
 
+    /// The same with a patience, as in [`Self::request_with`].
     pub(super) async fn ask_with(
         &self,
         frame: Bytes,

@@ -11,7 +11,8 @@
 //!  Client::request  ═════ a stream per request ═══════► Inbound::request, answered by Responder
 //! ```
 //!
-//! Signs of life pass a long frame of the raft lane as datagrams: see `bypass`.
+//! Signs of life pass a long frame of the raft lane as datagrams: see `bypass`. What is slow and gets on is waited for:
+//! `patience` says so of a request, `slow_frames` of what stands behind a long frame of the control lane.
 //!
 //! Every connection begins with TLS 1.3 (certificates on both sides) and a hello in each direction. Payloads
 //! are opaque. What must always hold: nothing is delivered from a connection whose hellos were not both
