@@ -71,6 +71,8 @@ pub(super) struct Progress {
     /// It does not even belong to the membership.
     pub(super) observer: bool,
     pub(super) state: ProgressState,
+    /// It has asked for the snapshot that is on its way: no news of its log says that it has got it.
+    pub(super) lacks_state: bool,
     /// The last index on the peer's disk that agrees with this log.
     pub(super) matched: Index,
     /// The index of the entry to send next.
@@ -122,6 +124,7 @@ impl Progress {
             learner,
             observer: false,
             state: ProgressState::Probe,
+            lacks_state: false,
             matched: Index(0),
             next: last.next(),
             paused: false,
@@ -284,9 +287,9 @@ impl Progress {
             match self.state {
                 ProgressState::Probe => self.become_replicate(),
                 ProgressState::Replicate => self.inflights.free_through(index),
+                ProgressState::Snapshot(_) if self.lacks_state || self.matched < base => {}
                 // Caught up as far as this log reaches back, by whatever snapshot.
-                ProgressState::Snapshot(_) if self.matched >= base => self.become_replicate(),
-                ProgressState::Snapshot(_) => {}
+                ProgressState::Snapshot(_) => self.become_replicate(),
             }
         }
         news
@@ -369,6 +372,7 @@ impl Progress {
 
     fn reset(&mut self, state: ProgressState) {
         self.state = state;
+        self.lacks_state = false;
         self.paused = false;
         self.due = false;
         self.fetching = None;

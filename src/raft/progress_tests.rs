@@ -120,6 +120,18 @@ fn a_snapshot_ends_by_report_or_by_catching_up() {
 }
 
 #[test]
+fn a_snapshot_that_was_asked_for_ends_by_report_alone() {
+    let snapshot = ProgressState::Snapshot(Index(15));
+    let mut blank = peer(10, snapshot);
+    blank.lacks_state = true;
+    assert!(blank.accepted(Index(20), Index(5)));
+    assert_eq!((blank.state, blank.matched), (snapshot, Index(20)));
+    blank.become_probe();
+    blank.accepted(Index(20), Index(5));
+    assert_eq!((blank.state, blank.lacks_state), (ProgressState::Replicate, false));
+}
+
+#[test]
 fn a_silent_peer_is_taken_for_dead() {
     let (log, config) = (log(), config());
     let mut peer = peer(10, ProgressState::Replicate);

@@ -185,6 +185,7 @@ impl Raft {
         if index_min <= commit && !matches!(peer.state, ProgressState::Snapshot(_)) {
             // Its log is fine and still counts; only nothing more is sent meanwhile.
             peer.become_snapshot(applied.max(index_min));
+            peer.lacks_state = true;
             self.outbox.snapshots.push(SnapshotNeeded { to: from, index_min });
         }
         Ok(())
