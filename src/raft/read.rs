@@ -194,16 +194,16 @@ impl Raft {
         let max = self.config.reads_max;
         let taken = match &mut self.role {
             RoleState::Leader(leader) => {
-                let peer = leader.peer_mut(from).ok_or(StepError::NotMember(from))?;
-                peer.heard();
-                leader.reads.admit(Reader::There(from, id), max)
+                let peer = leader.peer_mut(from).ok_or(StepError::NotMember(from));
+                peer.map(Progress::heard).map(|()| leader.reads.admit(Reader::There(from, id), max))
             }
-            _ => false,
+            _ => Ok(false),
         };
-        if !taken {
+        // Also an observer that was just removed: its clients wait.
+        if taken != Ok(true) {
             self.send(from, MessageBody::ReadIndexResponse { id, index: None });
         }
-        Ok(())
+        taken.map(drop)
     }
 
     /// Answers the peers that wait for an index without a round, if the lease holds at `now`. That time must

@@ -7,13 +7,15 @@ use crate::ids::Index;
 use crate::limits;
 use std::collections::VecDeque;
 
-/// A replica whose entries have waited for so many ticks had better not lead: it would answer nobody.
+/// An observer whose entries have waited for so many ticks leaves reads to the leader.
+const LATE_TICKS: usize = 7;
+/// A replica whose entries have waited for so many had better not lead: it would answer nobody.
 const BEHIND_TICKS: usize = 40;
 /// A leader whose entries have waited for so many takes no more writes: half the time of a request. Clients that give
 /// up and try again would else pile up work for minutes, which no restart removes.
 const SWAMPED_TICKS: usize =
     (limits::REQUEST_TIMEOUT.as_millis() / limits::TICK.as_millis() / 2) as usize;
-const _: () = assert!(BEHIND_TICKS <= SWAMPED_TICKS);
+const _: () = assert!(LATE_TICKS <= BEHIND_TICKS && BEHIND_TICKS <= SWAMPED_TICKS);
 
 /// What there was to apply at each of the last ticks, as far as it is not applied; rising.
 #[derive(Debug, Default)]
@@ -33,6 +35,11 @@ impl Backlog {
         while self.0.front().is_some_and(|due| *due <= applied) {
             self.0.pop_front();
         }
+    }
+
+    /// See [`LATE_TICKS`].
+    pub(super) fn is_late(&self) -> bool {
+        self.0.len() >= LATE_TICKS
     }
 
     /// See [`BEHIND_TICKS`].

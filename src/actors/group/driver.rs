@@ -449,7 +449,7 @@ impl Driver {
     /// Whether it may be asked to read, though it does not lead.
     #[must_use]
     pub fn can_observe(&self) -> bool {
-        self.raft.can_observe() && !self.reads.are_late(self.handed_over)
+        self.raft.can_observe() && !self.reads.are_late(self.handed_over) && !self.backlog.is_late()
     }
 
     /// Whether this is how it takes the nodes to be.

@@ -58,8 +58,17 @@ impl Bench {
         self.handle(Event::Peer(Incarnation(1), vec![message]));
     }
 
-    /// The leader's newest entry comes.
+    /// The leader's newest entry comes, and is applied.
     fn catch_up(&mut self) {
+        self.append();
+        self.apply();
+    }
+
+    fn apply(&mut self) {
+        self.handle(Event::Applied(Applied::through(LIFE, self.commit)));
+    }
+
+    fn append(&mut self) {
         let (commit, prev_index) = (self.commit, Index(self.commit.0 - 1));
         let entry =
             Entry { index: commit, term: Term(1), kind: EntryKind::Normal, data: Bytes::new() };
@@ -107,4 +116,18 @@ fn one_that_lags_sends_readers_to_the_leader_until_it_has_caught_up() {
     bench.catch_up();
     bench.get();
     assert_eq!((bench.read, bench.outcomes.len()), (11, 2));
+}
+
+#[test]
+fn so_does_one_that_has_the_entries_and_is_slow_to_apply_them() {
+    let mut bench = Bench::new();
+    bench.commit = Index(1);
+    bench.append();
+    bench.wait(8);
+    bench.get();
+    assert_eq!((bench.read, &bench.outcomes[..]), (0, &[ELSEWHERE][..]));
+
+    bench.apply();
+    bench.get();
+    assert_eq!((bench.read, bench.outcomes.len()), (1, 1));
 }
