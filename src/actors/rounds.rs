@@ -15,8 +15,8 @@ use tokio::sync::mpsc;
 const PATIENCE: Duration = Duration::from_millis(tardy::PATIENCE_MILLIS);
 /// The same for other questions, and for room on the way: longer than it takes to find that a node is lost.
 const LONG_PATIENCE: Duration = Duration::from_secs(2);
-/// For so long after its start a node lets new listeners wait for its peers, milliseconds. Those dial again after
-/// half a second at most.
+/// For so long after its start a node lets listeners and publishers wait for its peers, milliseconds. Those dial again
+/// after half a second at most.
 const MEETING_MILLIS: u64 = 3_000;
 /// Between two looks for room, or for peers.
 const LOOK: Duration = Duration::from_millis(1);
@@ -30,7 +30,7 @@ pub(super) async fn await_room(shared: &Shared, patience: Duration) {
     }
 }
 
-/// Waits until a node that has just started is reached by the messages of all others.
+/// Waits until messages go between a node that has just started and all others.
 pub(super) async fn await_peers(shared: &Shared) {
     let lacks_any = || shared.peers.connected().len() < shared.peers.all().len();
     while shared.mono().0 < MEETING_MILLIS && lacks_any() {
@@ -80,6 +80,7 @@ impl Round {
     pub(crate) async fn publish(shared: &Arc<Shared>, news: News) -> Self {
         // A pipeline of them is much work where many listen, and awaits nothing.
         tokio::task::coop::consume_budget().await;
+        await_peers(shared).await;
         await_room(shared, LONG_PATIENCE).await;
         Self::begin(shared, Question::Publish(news))
     }
