@@ -214,9 +214,11 @@ impl Machine {
             rows.range(&from, &to, &mut |row, value| {
                 end = part_place(row).map(|(tree, node)| {
                     let place = PartPlace { bucket, tree, node };
-                    // It comes with the changes. New nodes lie ahead, so a queue that is written
+                    // What is marked comes with the changes. New nodes lie ahead, so a queue that is written
                     // faster than it is copied would have no end.
-                    if self.is_marked(rows, id.number, place, outgoing.begun) {
+                    if self.is_abandoned(rows, bucket, tree)
+                        || self.is_marked(rows, id.number, place, outgoing.begun)
+                    {
                         (last, passed) = (Some(place), passed + row.len() + value.len());
                         return passed >= PASSED_BYTES_MAX;
                     }
@@ -349,6 +351,10 @@ impl Machine {
                     None => Item::Gone { key },
                 };
                 (Some(item), mark)
+            }
+            // Who replaces a large value again and again would else have each of its versions copied.
+            Mark::Part(place) if self.is_abandoned(rows, place.bucket, place.tree) => {
+                (Some(Item::Part { place, value: None }), mark)
             }
             Mark::Part(place) => {
                 let epoch = self.buckets.get(place.bucket).unwrap_or_default().epoch;

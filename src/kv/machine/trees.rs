@@ -176,6 +176,14 @@ impl Machine {
         }
     }
 
+    /// Whether the key of this tree is gone. It then never has one again.
+    pub(super) fn is_abandoned(&self, rows: &impl Rows, bucket: Bucket, tree: u64) -> bool {
+        let epoch = self.buckets.get(bucket).unwrap_or_default().epoch;
+        self.trees.has_litter(bucket)
+            && tree != LIST
+            && rows.get(&self.layout.part(bucket, epoch, LIST, tree)).is_some()
+    }
+
     /// An entry ends. Who replaces large collections again and again must not be faster than their removal.
     pub(super) fn keep_up(&mut self, rows: &mut impl Rows) -> Result<(), DamagedRow> {
         let added = std::mem::take(&mut self.trees.added);

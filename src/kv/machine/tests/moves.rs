@@ -152,6 +152,30 @@ fn trees_that_went_while_their_bucket_was_leaving_are_all_removed() {
 }
 
 #[test]
+fn what_was_replaced_before_or_during_a_move_is_not_copied() {
+    const BYTES: usize = 1_000_000;
+    let mut pair = Pair::new();
+    let push = words(&format!("RPUSH {{b}}list {}", vec!["e".repeat(1_000); 1_000].join(" ")));
+    pair.a.run(push.clone());
+    pair.a.run(del("{b}list"));
+    let id = pair.begin(&bucket_ranges("b"));
+    let copied = |pair: &Pair| pair.b.machine.moves().coming(id).unwrap().bytes as usize;
+    pair.copy_all(id);
+    assert!(copied(&pair) < BYTES / 10, "{}", copied(&pair));
+    for _ in 0..5 {
+        pair.a.run(del("{b}list"));
+        pair.a.run(push.clone());
+    }
+    pair.copy_all(id);
+    assert!((BYTES..2 * BYTES).contains(&copied(&pair)), "{}", copied(&pair));
+    let all = pair.a.read(&words("LRANGE {b}list 0 -1"));
+    pair.finish(id);
+    assert!(pair.b.read(&words("LRANGE {b}list 0 -1")) == all);
+    pair.b.tick(1);
+    pair.b.check_parts();
+}
+
+#[test]
 fn a_bucket_moves_with_its_keys_and_deadlines_while_it_is_written() {
     let mut pair = Pair::new();
     pair.a.run(set("{k}1", "one"));
