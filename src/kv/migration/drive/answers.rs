@@ -1,7 +1,6 @@
 //! What the migrator makes of answers, of silence, and of what became of its proposals.
 
 use super::action::{AskId, ProposalId, Settled};
-use super::bounds::SLOWEST_BYTES_PER_MILLI;
 use super::giver::Beginning;
 use super::goal::{Intent, common};
 use super::job::{Question, Taken, bytes_of};
@@ -31,15 +30,13 @@ impl Migrator {
             About::Stray => {}
             About::Move(id, question, ref from) => {
                 if let Some(job) = self.jobs.get_mut(&id) {
-                    job.ask = None;
                     let bytes = match &answer {
                         MoveAnswer::Page { page, .. } | MoveAnswer::HandedOff { page, .. } => {
                             page.bytes
                         }
                         _ => 0,
                     };
-                    job.losses = 0;
-                    job.took = now.since(flight.sent).min(bytes / SLOWEST_BYTES_PER_MILLI);
+                    job.answered(now.since(flight.sent), bytes);
                     job.heard = (!not_now).then_some(now).or(job.heard);
                     self.answered_move(now, (id, question), from, answer);
                 }

@@ -10,7 +10,10 @@
 //! ```
 
 use super::action::AskId;
-use super::bounds::{HANDOFF_BYTES, HOLD_MILLIS, REST_BYTES, REST_ITEMS, SMALL_MILLIS};
+use super::bounds::{
+    ANSWER_MILLIS, HANDOFF_BYTES, HOLD_MILLIS, REST_BYTES, REST_ITEMS, SLOWEST_BYTES_PER_MILLI,
+    SMALL_MILLIS,
+};
 use super::goal::Intent;
 use super::pace::Backoff;
 use super::rounds::{Round, Rounds};
@@ -71,6 +74,8 @@ pub(super) struct Job {
     pub(super) losses: u32,
     /// How long the last answer took for its size, milliseconds.
     pub(super) took: u64,
+    /// How long the quickest one took: so far away the source is.
+    quickest: u64,
     page: Option<Fetched>,
     proposed: Option<Proposed>,
     handed_off: bool,
@@ -127,6 +132,7 @@ impl Job {
             ask: None,
             losses: 0,
             took: 0,
+            quickest: 2 * ANSWER_MILLIS,
             page: None,
             proposed: None,
             handed_off: false,
@@ -158,6 +164,13 @@ impl Job {
         if incoming.progress > self.at {
             self.at = incoming.progress.clone();
         }
+    }
+
+    /// A question was answered after so long, with so many bytes.
+    pub(super) fn answered(&mut self, millis: u64, bytes: u64) {
+        (self.ask, self.losses) = (None, 0);
+        self.quickest = self.quickest.min(millis);
+        self.took = millis.min(bytes / SLOWEST_BYTES_PER_MILLI).max(self.quickest);
     }
 
     pub(super) fn sample(&mut self, now: MonoMillis) {

@@ -388,6 +388,16 @@ fn what_takes_longer_than_writers_should_wait_is_waited_for_all_the_same() {
 }
 
 #[test]
+fn a_source_that_is_far_away_is_asked_for_the_hand_off_once() {
+    let mut bench = Bench::new(&[(1, Source::new(10, 1_000))]);
+    bench.latency = 400;
+    let goal = bench.goal(1);
+    bench.follow(goal);
+    bench.finish_within(60_000);
+    assert_eq!(bench.count("handoff"), 1);
+}
+
+#[test]
 fn pages_that_take_long_are_seldom_asked_for_twice() {
     let pages = [1, 3_000].map(|latency| {
         let mut bench = Bench::new(&[(1, Source::new(5, 1 << 20))]);
