@@ -1,7 +1,5 @@
 //! Values go to a real Redis and come from it, one by one and as a dump file.
 
-use std::path::PathBuf;
-
 use crate::chance::Chance;
 use crate::cluster::Cluster;
 use crate::outside::{Redis, text};
@@ -188,16 +186,19 @@ fn a_dump_may_be_larger_than_a_value() {
     assert!(ours.line("LINDEX copy 1").text() == element);
 }
 
+/// Lets a Redis write its dump file; where that is.
+fn save(redis: &mut Client) -> String {
+    assert!(redis.command(&["SAVE"]).is_ok());
+    format!("{}/dump.rdb", redis.command(&["CONFIG", "GET", "dir"]).items()[1].text())
+}
+
 #[test]
 fn a_dump_file_is_imported() {
     let Some(redis) = Redis::start() else { return };
     let mut theirs = client(&redis.address);
     fill(&mut theirs, 2);
     assert!(theirs.command(&["SET", "short", "v", "PX", "1"]).is_ok());
-    assert!(theirs.command(&["SAVE"]).is_ok());
-    let folder = theirs.command(&["CONFIG", "GET", "dir"]);
-    let file = PathBuf::from(folder.items()[1].text()).join("dump.rdb");
-    let file = file.to_str().expect("a plain name");
+    let file = &save(&mut theirs);
 
     // Several groups: each key goes to its own.
     let cluster = Cluster::start_with(gate::half(), &[]);
@@ -245,6 +246,40 @@ fn large_values_are_imported_whatever_their_shape_and_name() {
     assert_eq!(ours.line("XINFO CONSUMERS drained g").items().len(), 120);
     assert!(ours.line("XADD drained 7-1 field value").is_error());
     assert_eq!(ours.line("DBSIZE").text(), "2");
+}
+
+#[test]
+fn a_large_key_comes_whole_or_not_at_all_whatever_others_do() {
+    const ELEMENTS: usize = 200_000;
+    let Some(redis) = Redis::start() else { return };
+    let mut theirs = client(&redis.address);
+    let push = format!("RPUSH list {}", ["element"; 1_000].join(" "));
+    (0..ELEMENTS / 1_000).for_each(|_| drop(theirs.line(&push)));
+    let file = save(&mut theirs);
+    let cluster = Cluster::start_plain(gate::half());
+    let (mut ours, import) = (cluster.client(1), || cluster.ctl(&["import", &file]));
+    let elements = |ours: &mut Client| ours.line("LLEN list").text().parse::<usize>().unwrap();
+
+    let flushed = std::thread::scope(|scope| {
+        let running = scope.spawn(import);
+        while !running.is_finished() && ours.line("DBSIZE").text() == "0" {}
+        for half in ours.line("KEYS eraft:import:*").items() {
+            ours.command(&["DEL", &half.text()]);
+        }
+        running.join().unwrap()
+    });
+    let is_whole = flushed.status.success();
+    assert!(is_whole || text(&flushed).contains("removed its pieces"), "{}", text(&flushed));
+    assert_eq!(elements(&mut ours), if is_whole { ELEMENTS } else { 0 });
+    assert_eq!(ours.line("DBSIZE").text(), u8::from(is_whole).to_string());
+
+    ours.line("FLUSHALL");
+    std::thread::scope(|scope| {
+        let running = scope.spawn(import);
+        while !running.is_finished() && ours.line("DBSIZE").text() == "0" {}
+        import();
+    });
+    assert_eq!((elements(&mut ours), &*ours.line("DBSIZE").text()), (ELEMENTS, "1"));
 }
 
 #[test]

@@ -185,3 +185,20 @@ fn a_backup_is_loaded_by_redis_and_by_any_cluster() {
         cluster.ctl(&["backup", path(&folder.path().join("third")), "--since", path(&second)]);
     assert_eq!(third.status.code(), Some(2), "{}", text(&third));
 }
+
+#[test]
+fn a_large_hash_comes_back_with_its_fields_and_their_deadlines() {
+    let cluster = Cluster::start();
+    let (mut ours, value) = (cluster.client(1), "v".repeat(10_000));
+    for field in 0..200 {
+        ours.line(&format!("HSET hash {field} {value}"));
+    }
+    ours.line("HEXPIREAT hash 40000000000 FIELDS 1 7");
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let backup = folder.path().join("backup");
+    good(&cluster.ctl(&["backup", path(&backup)]));
+    ours.line("DEL hash");
+    good(&cluster.ctl(&["restore", path(&backup)]));
+    assert_eq!([ours.line("HLEN hash").text(), ours.line("TTL hash").text()], ["200", "-1"]);
+    assert_eq!(ours.line("HEXPIRETIME hash FIELDS 1 7").items()[0].text(), "40000000000");
+}

@@ -234,10 +234,10 @@ impl<'a> Loading<'a> {
             let is_last = piece.has_script();
             match self.client.execute(piece).await.and_then(as_one) {
                 Ok(Reply::Array(replies)) if is_last => match &replies[..] {
-                    [_, Reply::Integer(placed @ 0..)] => {
+                    [.., Reply::Integer(placed @ 0..)] => {
                         return self.settle(name, Ok(Reply::Integer(*placed)));
                     }
-                    [Reply::Integer(1), _] => self.counts.expired += 1,
+                    [Reply::Integer(1), ..] => self.counts.expired += 1,
                     _ => self.counts.refuse(format!("{name}: somebody has removed its pieces")),
                 },
                 Ok(_) => {}

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use eraft::kv::{Command, Condition, Deadline, Digest, Eval, ExpireCondition, Expiry, Words};
 use eraft::rdb::{Delivery, Group, History, Part, translated};
 use eraft::shard::bucket_of;
+use std::sync::LazyLock;
 use tokio::sync::mpsc;
 
 /// A value of more bytes is not restored at once.
@@ -18,6 +19,15 @@ const ELEMENT_BYTES: usize = 32;
 const PIECES_AHEAD: usize = 4;
 /// A large key that never gets all its pieces goes after a day.
 const HALF_MILLIS: i64 = 86_400_000;
+
+/// Whether the key has all its pieces; else it is removed. If somebody has removed the first ones, the next has made it
+/// anew, without a deadline.
+const WHOLE: &str = "
+if redis.call('PTTL', KEYS[1]) == -1 then
+  redis.call('UNLINK', KEYS[1])
+end
+return redis.call('EXISTS', KEYS[1])
+";
 
 /// Gives what was made its place: under the second key, in place of what is there if the argument is 1. Answers
 /// whether it did, and -1 if the first key is gone.
@@ -49,6 +59,8 @@ struct Large {
     /// The name under which they are put together.
     name: Bytes,
     has_begun: bool,
+    /// It has a field of that name until it is whole, so that it does not go with those that expire.
+    has_anchor: bool,
     /// Of a stream, what came last.
     group: Bytes,
     consumer: Bytes,
@@ -62,10 +74,12 @@ fn id(id: u128) -> Bytes {
     word(format_args!("{}-{}", (id >> 64) as u64, id as u64))
 }
 
-/// A short name that belongs to the same bucket, and to no application.
+/// A short name that belongs to the same bucket, and to no application or other import.
 fn beside(name: &[u8]) -> Bytes {
+    static FIRST: LazyLock<u64> =
+        LazyLock::new(|| getrandom::u64().unwrap_or(u64::from(std::process::id()) << 32) / 2);
     let (digest, bucket) = (Digest::of(name), bucket_of(name));
-    let mut names = (0_u64..).map(|number| format!("eraft:import:{digest}:{number}"));
+    let mut names = (*FIRST..).map(|number| format!("eraft:import:{digest}:{number}"));
     let found = names.find(|other| bucket_of(other.as_bytes()) == bucket);
     found.expect("there is no end of names").into()
 }
@@ -80,6 +94,18 @@ fn words<const N: usize>(words: [&[u8]; N]) -> Command {
 
 fn expire(key: Bytes, deadline: Deadline) -> Command {
     Command::Expire { key, deadline, condition: ExpireCondition::default() }
+}
+
+fn script(text: &'static str, keys: Vec<Bytes>, arguments: Vec<Bytes>) -> Command {
+    Command::Eval(Box::new(Eval {
+        name: Digest::of(text.as_bytes()),
+        text: Some(text.into()),
+        keys,
+        arguments,
+        is_read_only: false,
+        random: 0,
+        database: 0,
+    }))
 }
 
 impl Large {
@@ -101,6 +127,9 @@ impl Large {
                 Part::Member(member) => add("SADD", [Some(member), None]),
                 Part::Field(field, value) => add("HSET", [Some(field), Some(value)]),
                 Part::ExpiringField(field, value, deadline) => {
+                    if !std::mem::replace(&mut self.has_anchor, true) {
+                        commands.push(words([b"HSET", key, key, b""]));
+                    }
                     commands.push(words([b"HSET", key, &field, &value]));
                     commands.push(words([
                         b"HPEXPIREAT",
@@ -197,6 +226,7 @@ impl<'a> Value<'a> {
                     pieces,
                     name: beside(&self.name.name),
                     has_begun: false,
+                    has_anchor: false,
                     group: Bytes::new(),
                     consumer: Bytes::new(),
                 })
@@ -205,7 +235,7 @@ impl<'a> Value<'a> {
         self.bytes = 0;
         let mut commands = large.commands(std::mem::take(&mut self.parts));
         if !std::mem::replace(&mut large.has_begun, true) {
-            // An earlier import may have been ended before it had put it in its place.
+            // An earlier attempt may have ended before it had put it in its place.
             commands.insert(0, Command::Del { keys: vec![large.name.clone()] });
             commands.push(expire(large.name.clone(), Deadline::After(HALF_MILLIS)));
         }
@@ -247,22 +277,17 @@ impl<'a> Value<'a> {
         if !self.parts.is_empty() {
             self.send(steps)?;
         }
-        if let Some(Large { pieces, name, .. }) = self.large {
+        if let Some(Large { pieces, name, has_anchor, .. }) = self.large {
+            let mut commands = vec![script(WHOLE, vec![name.clone()], Vec::new())];
+            commands.extend(has_anchor.then(|| words([b"HDEL", &name, &name])));
             // Not by the script, which would take it for the group's time and not for that of the clocks.
-            let life = match self.deadline {
+            commands.push(match self.deadline {
                 Some(at) => expire(name.clone(), Deadline::At(at)),
                 None => Command::Persist { key: name.clone() },
-            };
-            let place = Command::Eval(Box::new(Eval {
-                name: Digest::of(PLACE.as_bytes()),
-                text: Some(PLACE.into()),
-                keys: vec![name, key.clone()],
-                arguments: vec![word(u8::from(self.replaces))],
-                is_read_only: false,
-                random: 0,
-                database: 0,
-            }));
-            let commands = [life, place].map(|command| self.name.placed(command)).into();
+            });
+            let replaces = word(u8::from(self.replaces));
+            commands.push(script(PLACE, vec![name, key.clone()], vec![replaces]));
+            let commands = commands.into_iter().map(|command| self.name.placed(command)).collect();
             let _ = pieces.blocking_send(Command::Together { watched: Vec::new(), commands });
         }
         Ok(None)
