@@ -103,6 +103,20 @@ fn messages_are_heard_once_and_in_the_order_of_their_writes_also_when_the_leader
 }
 
 #[test]
+fn the_first_message_of_a_node_that_was_restarted_is_heard_at_the_others() {
+    let mut cluster = Cluster::start();
+    let mut listeners = [1, 2].map(|node| cluster.client(node));
+    listeners.iter_mut().for_each(|client| drop(client.line("SUBSCRIBE news")));
+    cluster.kill(3);
+    cluster.revive(3);
+    let mut publisher = talk::until("it listens", || Client::connect(&cluster.plain(3)).ok());
+    eventually("it publishes", || !publisher.line("PUBLISH news first").is_error());
+    for client in &mut listeners {
+        assert!(is(&next(client), &["message", "news", "first"]));
+    }
+}
+
+#[test]
 fn a_listener_of_the_newer_protocol_goes_on_with_commands() {
     let cluster = Cluster::shared();
     let mut client = cluster.client(2);

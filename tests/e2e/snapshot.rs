@@ -13,6 +13,7 @@ use crate::nodes::{NODES, Nodes};
 use crate::process;
 use crate::resp::request;
 use crate::status::Group;
+use crate::stop::Stop;
 use crate::talk::eventually;
 use crate::tracking::Cache;
 
@@ -123,6 +124,31 @@ fn no_copy_stays_out_of_date_while_a_replica_waits_for_its_turn() {
         cache.comes_to("new");
     }
     assert!(total(&cluster, 3, "eraft_snapshots_installed_total") == 0.0, "they came too soon");
+}
+
+#[test]
+fn a_new_replica_of_a_busy_group_votes_only_when_it_has_its_snapshot() {
+    let cluster = Cluster::start_with(gate::half(), &["--snapshot-rate", "1"]);
+    ctl(&cluster, &["--timeout", "60", "replica", "remove", "1", "3", "--wait"]);
+    // Of group 1: three seconds of a snapshot, and far less than the log keeps.
+    let mut client = cluster.client(1);
+    (0..48).for_each(|n| assert!(client.command(&["SET", &format!("{{b}}{n}"), &value(n)]).is_ok()));
+    let installed = || total(&cluster, 3, "eraft_snapshots_installed_total");
+    let (stop, before) = (Stop::new(), installed());
+    std::thread::scope(|scope| {
+        let _ended = stop.at_end();
+        for _ in 0..4 {
+            let (stop, mut client) = (&stop, cluster.client(1));
+            scope.spawn(move || {
+                while !stop.told() {
+                    client.line("INCR {b}");
+                }
+            });
+        }
+        ctl(&cluster, &["replica", "add", "1", "3"]);
+        eventually("it votes", || cluster.status().group(1).voters.contains(&3));
+        assert!(installed() > before, "{}", cluster.node_logs());
+    });
 }
 
 /// Whether a group's replicas on the other nodes have all let go of what came after this index.
