@@ -11,10 +11,6 @@ use std::collections::BTreeMap;
 use std::sync::RwLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
-/// What a node says that belongs to its cluster no more.
-pub const DISMISSED: &str =
-    "this node was removed, or its disk was replaced by another one: stop this process";
-
 /// What somebody who says to be a node of the cluster is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kinship {

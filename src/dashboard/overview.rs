@@ -21,6 +21,7 @@ pub(super) fn overview(look: &Look) -> Value {
     json!({
         "time_ms": look.time,
         "seen_by": look.by,
+        "removed": health.is_dismissed(look.by),
         "cluster": look.status.cluster,
         "config": table.map(|table| table.version),
         "feature_level": look.status.feature_level,

@@ -9,7 +9,7 @@
 use super::said::Said;
 use crate::ids::{GroupId, NodeId};
 use crate::limits::{DISK_RELIEVED_BYTES, PROMOTION_LAG_MAX};
-use crate::net::message::{GroupStatus, NodeStatus};
+use crate::net::message::{DISMISSED, GroupStatus, NodeStatus};
 use crate::raft::quorum::majority;
 use crate::shard::Table;
 use serde::Serialize;
@@ -124,8 +124,21 @@ impl<'a> Health<'a> {
         serves.then(|| sound.count().saturating_sub(needed))
     }
 
+    /// Whether this node says that it belongs to the cluster no more.
+    pub(crate) fn is_dismissed(&self, node: NodeId) -> bool {
+        self.nodes.get(&node).is_some_and(|status| status.troubles.iter().any(|it| it == DISMISSED))
+    }
+
     /// Everything that is not as it should be, the worst first.
     pub(crate) fn problems(&self) -> Vec<Problem> {
+        // Such nodes know nothing of the others, and a recovery from them would make a second cluster.
+        if !self.nodes.is_empty() && self.nodes.keys().all(|node| self.is_dismissed(*node)) {
+            return self
+                .nodes
+                .keys()
+                .map(|node| Problem::of_node(Some(*node), DISMISSED))
+                .collect();
+        }
         let groups = self.groups.iter();
         let leaderless = groups.clone().filter_map(|(id, group)| {
             let is_led = group.leader().is_some();

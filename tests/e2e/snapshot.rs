@@ -132,7 +132,8 @@ fn a_new_replica_of_a_busy_group_votes_only_when_it_has_its_snapshot() {
     ctl(&cluster, &["--timeout", "60", "replica", "remove", "1", "3", "--wait"]);
     // Of group 1: three seconds of a snapshot, and far less than the log keeps.
     let mut client = cluster.client(1);
-    (0..48).for_each(|n| assert!(client.command(&["SET", &format!("{{b}}{n}"), &value(n)]).is_ok()));
+    (0..48)
+        .for_each(|n| assert!(client.command(&["SET", &format!("{{b}}{n}"), &value(n)]).is_ok()));
     let installed = || total(&cluster, 3, "eraft_snapshots_installed_total");
     let (stop, before) = (Stop::new(), installed());
     std::thread::scope(|scope| {

@@ -11,7 +11,7 @@ use super::settings::LogFilter;
 use crate::actors::config;
 use crate::actors::group::event::Event;
 use crate::actors::group::message::GroupMessage;
-use crate::actors::identity::{DISMISSED, Kinship};
+use crate::actors::identity::Kinship;
 use crate::actors::levels;
 use crate::actors::process;
 use crate::actors::router::{Mode, Router, Settled, Target};
@@ -20,7 +20,8 @@ use crate::codec;
 use crate::ids::{GroupId, Incarnation, NodeId, TableVersion};
 use crate::kv::{Command, Reply};
 use crate::net::message::{
-    AdminRequest, AdminResponse, Ask, GroupStatus, NodeStatus, Outcome, TableAnswer, Work,
+    AdminRequest, AdminResponse, Ask, DISMISSED, GroupStatus, NodeStatus, Outcome, TableAnswer,
+    Work,
 };
 use crate::net::quic::{Requester, Responder};
 use crate::shard::{Author, ConfigQuery, ConfigReply, ConfigRequest, Table};
@@ -243,9 +244,7 @@ impl Admin {
                  cluster has taken it back"
                     .into(),
             ),
-            Kinship::Barred => troubles.push(
-                "its disk was replaced by another one, and is barred for ever: stop this process".into(),
-            ),
+            Kinship::Barred => troubles.push(DISMISSED.into()),
             _ if shared.is_dismissed() => troubles.push(DISMISSED.into()),
             Kinship::Unknown | Kinship::Peer => {}
         }

@@ -5,7 +5,7 @@ use super::birth::Birthplace;
 use crate::actors::detours;
 use crate::actors::group::event::{Event, ReplyTo};
 use crate::actors::group::message::GroupMessage;
-use crate::actors::identity::{DISMISSED, Kinship};
+use crate::actors::identity::Kinship;
 use crate::actors::mailbox::Undelivered;
 use crate::actors::metrics;
 use crate::actors::notices;
@@ -18,7 +18,8 @@ use crate::age::Memory;
 use crate::codec;
 use crate::ids::{Era, GroupId, Incarnation, NodeId};
 use crate::net::message::{
-    Answer, GroupMessages, Outcome, PeerMessage, Pulse, RaftFrame, Refusal, SnapshotFrame, Unit,
+    Answer, DISMISSED, GroupMessages, Outcome, PeerMessage, Pulse, RaftFrame, Refusal,
+    SnapshotFrame, Unit,
 };
 use crate::net::quic::{Inbound, Requester, Responder};
 use crate::net::tls::Role;

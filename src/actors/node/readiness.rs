@@ -11,10 +11,11 @@
 //! to hear of a leader if there were one ([`PATIENCE_MILLIS`]), and then no longer.
 
 use crate::actors::board::Board;
-use crate::actors::identity::{DISMISSED, Kinship};
+use crate::actors::identity::Kinship;
 use crate::actors::shared::Shared;
 use crate::ids::{GroupId, Incarnation, NodeId};
 use crate::net::http::Readiness;
+use crate::net::message::DISMISSED;
 use crate::raft::quorum::majority;
 use crate::shard::Table;
 use crate::time::MonoMillis;

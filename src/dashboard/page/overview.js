@@ -28,11 +28,10 @@ export function overview() {
 
 /** A tone, a headline and a sentence. */
 export function verdict() {
-  const { groups, overview: { cluster, config, nodes, problems, seen_by, untold } } = state;
+  const { groups, overview: { cluster, config, nodes, problems, removed, untold } } = state;
   if (!cluster) return ["warn", "No cluster yet", "Form one with: eraftctl init"];
   if (config === null) return ["warn", "Starting", "This node has no config table yet."];
-  const own = nodes.find((node) => node.id === seen_by);
-  if (own?.troubles?.some((trouble) => trouble.endsWith("stop this process"))) {
+  if (removed) {
     return ["bad", "This node belongs to the cluster no more", "Open the page of another one."];
   }
   if (untold.length) {

@@ -235,6 +235,10 @@ pub enum TableAnswer {
     },
 }
 
+/// What a node says that belongs to its cluster no more.
+pub const DISMISSED: &str =
+    "this node was removed, or its disk was replaced by another one: stop this process";
+
 /// One node's view of itself.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeStatus {

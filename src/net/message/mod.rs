@@ -10,8 +10,9 @@ mod unit;
 mod vitals;
 
 pub use admin::{
-    AdminRequest, AdminResponse, Comparison, GroupStatus, MemberSeen, MoveProgress, NodeStatus,
-    RecoveryReport, ReplicaProgress, SavedPiece, SavedPlan, SecretaryState, TableAnswer,
+    AdminRequest, AdminResponse, Comparison, DISMISSED, GroupStatus, MemberSeen, MoveProgress,
+    NodeStatus, RecoveryReport, ReplicaProgress, SavedPiece, SavedPlan, SecretaryState,
+    TableAnswer,
 };
 pub use peer::{
     AGES_PROTOCOL, BURDEN_PROTOCOL, Claim, DETOURS_PROTOCOL, GroupMessages, Identity,

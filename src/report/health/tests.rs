@@ -197,3 +197,11 @@ fn followers_that_do_not_reach_each_other_need_their_leader() {
     (2..=3).for_each(|node| status(&mut said, node).connected = vec![NodeId(1)]);
     assert_eq!(can_stop(&said), [false, true, true]);
 }
+
+#[test]
+fn a_removed_node_that_alone_answers_advises_no_recovery() {
+    let mut said = whole();
+    (1..=2).for_each(|node| silence(&mut said, node));
+    status(&mut said, 3).troubles.push(DISMISSED.into());
+    assert_eq!(problems(&said), [format!("node 3: {DISMISSED}")]);
+}

@@ -1,7 +1,6 @@
 //! Whether a connection may do what it asks for.
 
 use super::Connection;
-use crate::actors::identity::DISMISSED;
 use crate::actors::redis::denials::{Context, Denied};
 use crate::actors::redis::{audit, standing};
 use crate::kv::ReplyError;
@@ -9,6 +8,7 @@ use crate::kv::acl::{DEFAULT_USER, Denial};
 use crate::kv::parse::{Resolved, resolve};
 use crate::kv::spec::{Name, flag};
 use crate::limits::REQUEST_TIMEOUT;
+use crate::net::message::DISMISSED;
 use bytes::Bytes;
 use std::time::{Duration, Instant};
 
@@ -83,10 +83,10 @@ impl Connection {
 
     fn users_unknown(&self) -> ReplyError {
         let why = match self.shared.routing() {
+            _ if self.shared.is_dismissed() => DISMISSED,
             None => {
                 "the cluster is not initialised, or this node is not yet part of it; see 'eraftctl init'"
             }
-            Some(_) if self.shared.is_dismissed() => DISMISSED,
             Some(_) => {
                 "this node has not heard from the others who may log in; see 'eraftctl status'"
             }
