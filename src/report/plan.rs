@@ -2,9 +2,10 @@
 
 use super::count::{Counts, share_of};
 use super::said::Said;
+use super::table::bytes;
 use crate::ids::{Bucket, GroupId, NodeId};
 use crate::limits::BUCKETS;
-use crate::shard::{Bounds, BucketRange, GroupInfo, Table};
+use crate::shard::{Bounds, BucketRange, GroupInfo, MoveRules, Table};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -31,6 +32,9 @@ pub struct Document {
     pub(crate) nodes: Vec<Node>,
     /// How many buckets each data group should own then, by group.
     pub(crate) shares: Vec<Share>,
+    /// What changes in how moves go, a line each.
+    #[serde(skip)]
+    rules: Vec<String>,
 }
 
 /// Neighbouring buckets that go the same way.
@@ -136,6 +140,7 @@ impl Document {
             groups: groups(before, after),
             nodes: nodes(before, after),
             shares: after.data_groups().map(|(group, _)| share(group)).collect(),
+            rules: rules(&before.moves, &after.moves),
         }
     }
 
@@ -205,8 +210,8 @@ impl Document {
             if let Some(keys) = one.keys {
                 line.push_str(&format!(", {keys} keys"));
             }
-            if let Some(bytes) = one.bytes {
-                line.push_str(&format!(", about {}", crate::report::table::bytes(bytes)));
+            if let Some(size) = one.bytes {
+                line.push_str(&format!(", about {}", bytes(size)));
             }
             lines.push(line);
         }
@@ -219,11 +224,22 @@ impl Document {
             let shares = shares.collect::<Vec<_>>().join(", ");
             lines.push(format!("  {} buckets to move; shares then: {shares}", self.moved_buckets));
         }
-        if lines.len() == 1 {
-            lines.push("  the rules of moves".into());
-        }
+        lines.extend(self.rules.iter().map(|rule| format!("  {rule}")));
         lines.join("\n")
     }
+}
+
+fn rules(before: &MoveRules, after: &MoveRules) -> Vec<String> {
+    let paused = after.paused.difference(&before.paused).map(|pair| format!("{pair} stand still"));
+    // A pause also ends when a wider one takes its place.
+    let ended = before.paused.difference(&after.paused);
+    let ended = ended.filter(|_| after.paused.is_subset(&before.paused));
+    let rate = match after.bytes_per_second {
+        same if same == before.bytes_per_second => None,
+        Some(rate) => Some(format!("moves to a group take {}/s at most", bytes(rate))),
+        None => Some("moves go as fast as they can".to_owned()),
+    };
+    paused.chain(ended.map(|pair| format!("{pair} go on"))).chain(rate).collect()
 }
 
 fn groups(before: &Table, after: &Table) -> Vec<Group> {
@@ -323,6 +339,18 @@ pub(crate) mod tests {
         assert_eq!(json["moves"][1]["buckets"], "8192-10922");
         assert_eq!(json["groups"][0]["born"], true);
         assert_eq!(json["shares"][2]["buckets"], 5461);
+    }
+
+    #[test]
+    fn a_plan_says_which_moves_stand_still_or_go_on() {
+        let (mut table, some) = (cluster(), Pair { from: Some(GroupId(1)), to: None });
+        let mut plan = |command| {
+            let after = table.after(&command).unwrap();
+            Document::new(&std::mem::replace(&mut table, after), &table, true).rules
+        };
+        assert_eq!(plan(ConfigCommand::PauseMoves(some)), ["moves from g1 stand still"]);
+        assert_eq!(plan(ConfigCommand::PauseMoves(Pair::default())), ["all moves stand still"]);
+        assert_eq!(plan(ConfigCommand::ResumeMoves(Pair::default())), ["all moves go on"]);
     }
 
     #[test]
