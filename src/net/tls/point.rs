@@ -11,9 +11,11 @@ pub(super) fn completed(
     key: PrivateKeyDer<'static>,
     certificates: &[CertificateDer<'_>],
 ) -> PrivateKeyDer<'static> {
-    let Ok(secret) = secret_of(&key) else { return key };
+    let loads =
+        |key: &PrivateKeyDer<'_>| provider().key_provider.load_private_key(key.clone_key()).is_ok();
+    let Some(secret) = secret_of(&key).ok().filter(|_| !loads(&key)) else { return key };
     let mut tries = certificates.iter().filter_map(|it| with_point(&secret, it));
-    tries.find(|it| provider().key_provider.load_private_key(it.clone_key()).is_ok()).unwrap_or(key)
+    tries.find(loads).unwrap_or(key)
 }
 
 fn secret_of(key: &PrivateKeyDer<'_>) -> ASN1Result<Vec<u8>> {
