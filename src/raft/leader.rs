@@ -108,6 +108,7 @@ impl Leader {
     pub(super) fn wake(&mut self, heartbeat_ticks: u32) {
         self.heartbeat_elapsed = heartbeat_ticks;
         self.quorum_elapsed = 0;
+        self.peers.iter_mut().for_each(|peer| peer.is_presumed = true);
         self.forget_staff();
     }
 

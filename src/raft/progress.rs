@@ -88,6 +88,8 @@ pub(super) struct Progress {
     pub(super) fetching: Option<Index>,
     /// Heard from since the quorum was last checked.
     pub(super) active: bool,
+    /// Not heard from since the group has slept: all else here may be out of date.
+    pub(super) is_presumed: bool,
     /// Ticks since it was last heard from.
     silent_ticks: u32,
     /// The next heartbeat's answer may ask for another attempt; given once per heartbeat tick, so
@@ -133,6 +135,7 @@ impl Progress {
             commit_sent: Index(0),
             fetching: None,
             active: false,
+            is_presumed: false,
             silent_ticks: 0,
             retry: true,
             probing_ticks: 0,
@@ -176,7 +179,7 @@ impl Progress {
 
     /// The peer has sent something.
     pub(super) fn heard(&mut self) {
-        self.active = true;
+        (self.active, self.is_presumed) = (true, false);
         self.silent_ticks = 0;
     }
 

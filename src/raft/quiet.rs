@@ -34,6 +34,12 @@ impl Raft {
         self.quiet
     }
 
+    /// Whether this leader has not heard of a peer since it woke.
+    pub(crate) fn presumes(&self, peer: NodeId) -> bool {
+        let RoleState::Leader(leader) = &self.role else { return false };
+        leader.peer(peer).is_some_and(|peer| peer.is_presumed)
+    }
+
     /// Ticks since a leader was heard, a vote given, or an election begun.
     #[must_use]
     pub fn silent_ticks(&self) -> u32 {

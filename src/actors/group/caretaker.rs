@@ -13,7 +13,8 @@
 //! What must always hold:
 //! - one change at a time, and none that would leave fewer living voters than a majority;
 //! - whoever comes back with another disk loses its vote before the new disk is anything but a learner;
-//! - voters go only when all that are to stay are voters, so that the data is there before it is deleted.
+//! - voters go only when all that are to stay are voters, and a majority of them keeps up, so that the data
+//!   is there before it is deleted.
 
 use crate::ids::{GroupId, Incarnation, Index, NodeId, Term};
 use crate::limits;
@@ -37,9 +38,11 @@ const SILENT_MILLIS: u64 = 1_000;
 /// lives on its node may be known by another disk, and take itself for a member as long as the
 /// leader speaks to it: after that it says hello. Longer than between two words of one that waits.
 const GONE_MILLIS: u64 = 10_000;
-/// So long a leader that has to go tries to hand the lead over, milliseconds; then it goes anyway.
-const HAND_OVER_MILLIS: u64 = 6_000;
-/// Between two attempts to hand the lead over, milliseconds.
+/// So long a leader that has to go tries to hand the lead over, milliseconds; then it goes anyway. Who declines has much
+/// to apply, and would serve nobody until that is done.
+const HAND_OVER_MILLIS: u64 = 60_000;
+/// Between two attempts to hand the lead over, milliseconds. Writes wait during one, so it is a quarter of the time since
+/// the first if that is more.
 const HAND_OVER_AGAIN_MILLIS: u64 = 1_000;
 
 /// What the config table wishes for one group.
@@ -83,12 +86,12 @@ pub struct Caretaker {
     forgotten: BTreeMap<NodeId, (Incarnation, MonoMillis)>,
     /// The lead that the next two are about.
     term: Term,
-    /// Since when a learner has had everything.
+    /// Since when a peer has had everything.
     steady: BTreeMap<NodeId, MonoMillis>,
     /// Since when a member has not been heard.
     silent: BTreeMap<NodeId, MonoMillis>,
-    /// Since when this leader tries to hand the lead over, and when it tried last.
-    handing: Option<(MonoMillis, MonoMillis)>,
+    /// Since when this leader tries to hand the lead over, when it tries next, and how often it has.
+    handing: Option<(MonoMillis, MonoMillis, usize)>,
     /// Learners that lack entries up to here are not promoted.
     needed: Index,
 }
@@ -148,20 +151,24 @@ impl Caretaker {
         care
     }
 
-    /// Notes since when learners have everything, and since when members are silent.
+    /// Notes since when peers have everything, and since when members are silent.
     fn watch(&mut self, seen: &Status, now: MonoMillis) {
         if std::mem::replace(&mut self.term, seen.term) != seen.term {
             self.steady.clear();
             self.silent.clear();
         }
         let has_all = |peer: &&PeerStatus| {
-            peer.learner
-                && peer.state == ProgressState::Replicate
+            peer.state == ProgressState::Replicate
                 && peer.matched >= self.needed
                 && seen.last.0.saturating_sub(peer.matched.0) <= limits::PROMOTION_LAG_MAX
         };
         note_since(&mut self.steady, seen.peers.iter().filter(has_all), now);
         note_since(&mut self.silent, seen.peers.iter().filter(|peer| !peer.active), now);
+    }
+
+    /// Whether a peer has had everything for a while.
+    fn is_steady(&self, peer: &PeerStatus, now: MonoMillis) -> bool {
+        self.steady.get(&peer.id).is_some_and(|at| now.since(*at) >= STEADY_MILLIS)
     }
 
     /// Whether the disk by which a node is known may give way to another one.
@@ -179,15 +186,15 @@ impl Caretaker {
     fn next(&mut self, seen: &Status, now: MonoMillis) -> Care {
         let members = &seen.membership;
         let mut waits = false;
-        let mut allowed = |change: MembershipChange| {
-            let keeps = keeps_majority(seen, &change);
+        let mut allowed = |change: MembershipChange, counts: &dyn Fn(&PeerStatus) -> bool| {
+            let keeps = keeps_majority(seen, &change, counts);
             waits |= !keeps;
             keeps.then_some(Care::Change(change))
         };
         for (&node, &(disk, _)) in &self.forgotten {
             if node != seen.id && members.holds(node, disk) {
                 let gone = MembershipChange::one(ChangeKind::Remove, node);
-                if let Some(care) = allowed(gone) {
+                if let Some(care) = allowed(gone, &|_| true) {
                     return care;
                 }
             }
@@ -201,7 +208,7 @@ impl Caretaker {
             }
             if members.contains(node) && !self.may_be_replaced(node, now) {
                 is_early = true;
-            } else if let Some(care) = allowed(MembershipChange::admit(node, disk)) {
+            } else if let Some(care) = allowed(MembershipChange::admit(node, disk), &|_| true) {
                 return care;
             }
         }
@@ -214,9 +221,10 @@ impl Caretaker {
             return Care::Change(MembershipChange::one(ChangeKind::Remove, learner));
         }
         let may_rise = |peer: &&PeerStatus| {
-            let steady = self.steady.get(&peer.id);
-            let steady = steady.is_some_and(|at| now.since(*at) >= STEADY_MILLIS);
-            peer.active && steady && self.wants(peer.id) && members.is_learner(peer.id)
+            peer.active
+                && self.is_steady(peer, now)
+                && self.wants(peer.id)
+                && members.is_learner(peer.id)
         };
         let rise: Vec<NodeId> = seen.peers.iter().filter(may_rise).map(|peer| peer.id).collect();
         let complete =
@@ -230,7 +238,7 @@ impl Caretaker {
         let singly = singly.chain(fall.iter().map(|&one| exchange(&[], &[one])));
         for change in std::iter::once(all).chain(singly) {
             if !change.changes.is_empty()
-                && let Some(care) = allowed(change)
+                && let Some(care) = allowed(change, &|peer| self.is_steady(peer, now))
             {
                 return care;
             }
@@ -244,27 +252,28 @@ impl Caretaker {
 
     /// This leader is named no more, and all else is done.
     fn leave(&mut self, seen: &Status, now: MonoMillis) -> Care {
-        let (since, tried) = *self.handing.get_or_insert((now, MonoMillis(0)));
-        let is_heir = |peer: &&PeerStatus| {
-            !peer.learner && peer.active && peer.state == ProgressState::Replicate
-        };
+        let is_heir = |peer: &&PeerStatus| !peer.learner && self.is_steady(peer, now);
         let mut heirs = Vec::from_iter(seen.peers.iter().filter(is_heir));
+        if heirs.is_empty() {
+            self.handing = None;
+            return Care::Wait;
+        }
+        let (since, next, tries) = *self.handing.get_or_insert((now, now, 0));
+        let change = MembershipChange::one(ChangeKind::Remove, seen.id);
+        if now.since(since) >= HAND_OVER_MILLIS
+            && keeps_majority(seen, &change, &|peer| self.is_steady(peer, now))
+        {
+            return Care::Change(change);
+        }
+        heirs.retain(|peer| peer.active);
         heirs.sort_by_key(|peer| (std::cmp::Reverse(peer.matched), peer.id));
         // Each is asked twice, then the next: who has the whole log may be far from having applied it, and declines.
-        let turn = (now.since(since) / (2 * HAND_OVER_AGAIN_MILLIS)) as usize;
-        match heirs.iter().cycle().nth(turn.min(limits::MEMBERS_MAX)) {
-            Some(heir) if now.since(since) < HAND_OVER_MILLIS => {
-                if tried > MonoMillis(0) && now.since(tried) < HAND_OVER_AGAIN_MILLIS {
-                    return Care::Wait;
-                }
-                self.handing = Some((since, now));
-                Care::HandOver(heir.id)
-            }
-            _ => {
-                let change = MembershipChange::one(ChangeKind::Remove, seen.id);
-                if keeps_majority(seen, &change) { Care::Change(change) } else { Care::Wait }
-            }
-        }
+        let Some(turn) = (tries / 2).checked_rem(heirs.len()).filter(|_| now >= next) else {
+            return Care::Wait;
+        };
+        let pause = (now.since(since).min(HAND_OVER_MILLIS) / 4).max(HAND_OVER_AGAIN_MILLIS);
+        self.handing = Some((since, MonoMillis(now.0 + pause), tries + 1));
+        Care::HandOver(heirs[turn].id)
     }
 }
 
@@ -288,12 +297,17 @@ fn exchange(rise: &[NodeId], fall: &[NodeId]) -> MembershipChange {
     MembershipChange { changes: rise.chain(fall).collect(), ..MembershipChange::default() }
 }
 
-/// Whether the change can be made, and enough of the voters that it leaves are alive.
-fn keeps_majority(seen: &Status, change: &MembershipChange) -> bool {
+/// Whether the change can be made, and enough of the voters that it leaves are alive and count.
+fn keeps_majority(
+    seen: &Status,
+    change: &MembershipChange,
+    counts: &dyn Fn(&PeerStatus) -> bool,
+) -> bool {
     let Ok(changed) = change.apply(&seen.membership) else { return false };
     let Membership { voters, .. } = changed.membership;
     let alive = |id: &&NodeId| {
-        **id == seen.id || seen.peers.iter().any(|peer| peer.id == **id && peer.active)
+        **id == seen.id
+            || seen.peers.iter().any(|peer| peer.id == **id && peer.active && counts(peer))
     };
     voters.iter().filter(alive).count() >= majority(voters.len())
 }

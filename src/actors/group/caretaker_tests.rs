@@ -129,6 +129,8 @@ fn the_next_step() {
         (&[1, 2], &[], "1 2 3", "remove n3"),
         (&[1, 2], &[], "1 2! 3", "wait"),
         (&[1, 2], &[], "1 2 3!", "remove n3"),
+        (&[1, 2], &[], "1 2~ 3", "wait"),
+        (&[1, 2, 4], &[], "1 2~ 3 4", "remove n3"),
         (&[1, 2, 3], &[], "1 2 3 +4", "remove n4"),
         (&[1], &[], "1 2", "remove n2"),
         // One for another: the old one goes when the new one can vote.
@@ -155,6 +157,7 @@ fn the_next_step() {
         (&[2, 3], &[], "1 2 3", "hand over to n2"),
         (&[2, 3], &[], "1 2! 3", "hand over to n3"),
         (&[2, 3], &[], "1 2! 3!", "wait"),
+        (&[2], &[], "1 2~", "wait"),
         (&[4, 5, 6], &[], "1 2 3 +4 +5 +6", "voter n4, voter n5, voter n6, remove n2, remove n3"),
         (&[4, 5, 6], &[], "1 4 5 6", "hand over to n4"),
     ];
@@ -212,7 +215,11 @@ fn a_leader_that_cannot_hand_over_goes_anyway() {
     assert_eq!(told(&caretaker.step(&seen, MonoMillis(1_500))), "wait");
     assert_eq!(told(&caretaker.step(&seen, MonoMillis(2_100))), "hand over to n2");
     assert_eq!(told(&caretaker.step(&seen, MonoMillis(3_200))), "hand over to n3");
-    assert_eq!(told(&caretaker.step(&seen, MonoMillis(9_000))), "remove n1");
+    assert_eq!(told(&caretaker.step(&seen, MonoMillis(9_000))), "hand over to n3");
+    assert_eq!(told(&caretaker.step(&seen, MonoMillis(10_500))), "wait");
+    let late = MonoMillis(1_000 + HAND_OVER_MILLIS);
+    assert_eq!(told(&caretaker.step(&seen, late)), "remove n1");
+    assert_eq!(told(&caretaker.step(&group("1 2 3~"), late)), "hand over to n2");
 }
 
 #[test]

@@ -61,9 +61,13 @@ impl Bench {
     }
 
     fn with(lease: Option<raft::Lease>, membership: Membership) -> Self {
+        Self::configured(membership, |config| config.lease = lease)
+    }
+
+    fn configured(membership: Membership, change: impl FnOnce(&mut raft::Config)) -> Self {
         let mut config = raft::Config::new(ME, 7);
         config.eager_commit = false;
-        config.lease = lease;
+        change(&mut config);
         let restored = Restored { membership, ..Restored::newborn([]) };
         let raft = Raft::new(config, restored).unwrap();
         let applied = Applied::through(LIFE, Index(0));

@@ -102,7 +102,9 @@ impl Driver {
         self.care_at = MonoMillis(now.mono.0.saturating_add(CARE_MILLIS));
         let mut status = self.raft.status();
         // A core that has slept takes all for alive that were so when it fell asleep.
-        status.peers.iter_mut().for_each(|peer| peer.active &= !self.neighbours.is_lost(peer.id));
+        for peer in &mut status.peers {
+            peer.active &= !self.neighbours.is_lost(peer.id) && !self.raft.presumes(peer.id);
+        }
         let kept = self.log.index_before(LOG_FLOOR_BYTES / 2).unwrap_or_default();
         self.caretaker.needs(kept.min(status.commit));
         let care = self.caretaker.step(&status, now.mono);
@@ -112,6 +114,8 @@ impl Driver {
         }
         match care {
             Care::Rest | Care::Wait => {}
+            // A replica may have failed on a node that lives: the next look tells.
+            Care::Change(_) if status.quiet => {}
             // Refused while another is under way: it is decided anew at the next look.
             Care::Change(change) => drop(self.raft.propose_change(&change)),
             Care::HandOver(to) => self.transfer(to, now.mono),

@@ -66,6 +66,28 @@ fn another_disk_under_a_known_name_is_let_in_as_a_learner() {
 }
 
 #[test]
+fn a_leader_that_has_slept_hears_who_is_there_before_it_lets_a_voter_go() {
+    let mut bench = Bench::configured(known(), |config| config.quiet_ticks = Some(30));
+    let tick = |bench: &mut Bench| {
+        bench.now += 50;
+        bench.handle(Event::Tick);
+    };
+    let peers = [(FRIEND, PeerHealth { state: PeerState::Well, ..PeerHealth::default() })].into();
+    let health = Arc::new(Health { peers, ..Health::default() });
+    bench.handle(Event::Health { health, spread_ticks: 1 });
+    (0..100).for_each(|_| tick(&mut bench));
+    assert!(bench.driver.status().quiet);
+    let last = bench.driver.status().last;
+    bench.friend = false;
+    bench.handle(Event::Wish(Wish { table: TableStamp::default(), replicas: vec![ME, FRIEND] }));
+    (0..10).for_each(|_| tick(&mut bench));
+    assert_eq!(bench.driver.status().last, last);
+    bench.friend = true;
+    (0..10).for_each(|_| tick(&mut bench));
+    assert_eq!(bench.driver.membership().voters, [ME, FRIEND]);
+}
+
+#[test]
 fn a_learner_that_lacks_a_few_large_entries_gets_no_vote() {
     let (mut bench, learner, disk) = (Bench::among(known()), NodeId(4), Incarnation(4));
     bench.handle(Event::Change { token: 1, change: MembershipChange::admit(learner, disk) });
