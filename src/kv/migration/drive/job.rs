@@ -18,6 +18,7 @@ use super::goal::Intent;
 use super::pace::Backoff;
 use super::rounds::{Round, Rounds};
 use crate::controls::{Control, active};
+use crate::ids::Index;
 use crate::kv::migration::{
     Incoming, IncomingPhase, Item, MoveId, MoveRecord, MoveRefusal, MoveReply, Page, Progress,
     Ranges,
@@ -67,6 +68,8 @@ pub(super) struct Job {
     pub(super) ranges: Ranges,
     pub(super) phase: IncomingPhase,
     pub(super) intent: Intent,
+    /// The source's entry that began it.
+    begun: Index,
     /// How far the copy is, at least.
     at: Progress,
     pub(super) ask: Option<AskId>,
@@ -128,6 +131,7 @@ impl Job {
             ranges: incoming.ranges.clone(),
             phase: incoming.phase,
             intent,
+            begun: incoming.begun,
             at: incoming.progress.clone(),
             ask: None,
             losses: 0,
@@ -140,7 +144,7 @@ impl Job {
             pause: None,
             over: false,
             small: None,
-            rounds: Rounds::default(),
+            rounds: Rounds::new(incoming.bytes > 0),
             backoff: Backoff::default(),
             refused: None,
             needs: 0,
@@ -222,7 +226,7 @@ impl Job {
         if from != self.at {
             return None;
         }
-        let round = round_of(&page, bytes);
+        let round = round_of(&page, bytes, self.begun);
         let Page { items, becomes, handoff, .. } = page;
         let mut records = Vec::new();
         if becomes > self.at {
@@ -274,7 +278,7 @@ impl Job {
             Intent::Go => {}
         }
         if !self.tip().is_catching_up() {
-            return Some(Question::Bulk);
+            return Some(if self.rounds.are_outgrown() { Question::Rest } else { Question::Bulk });
         }
         let small = self.small.is_some_and(|small| now.since(small) <= SMALL_MILLIS);
         if small || self.rounds.are_over() {
@@ -323,6 +327,7 @@ impl Job {
     /// A page that continues `from`.
     pub(super) fn take(&mut self, now: MonoMillis, from: &Progress, page: Page) -> Taken {
         self.total = Some(page.total);
+        self.rounds.compare(page.total, self.bytes);
         let complete = page.handoff.is_some_and(|handoff| page.becomes.is_through(handoff.index));
         let waits = self.over || self.phase == IncomingPhase::Accepted;
         if waits || from != self.tip() || page.becomes < *from || self.page.is_some() {
@@ -384,8 +389,9 @@ pub(super) fn bytes_of(page: &Page) -> usize {
     page.items.iter().map(Item::bytes).sum()
 }
 
-fn round_of(page: &Page, bytes: usize) -> Round {
-    let ends = matches!(page.becomes, Progress::Changes { within: None, .. });
+fn round_of(page: &Page, bytes: usize, begun: Index) -> Round {
+    // One that has got to the changes may have had no room for the first of them.
+    let ends = matches!(page.becomes, Progress::Changes { through, within: None } if through > begun || page.items.is_empty());
     Round {
         bytes: if page.becomes.is_catching_up() { bytes as u64 } else { 0 },
         ends,

@@ -209,10 +209,10 @@ impl Migrator {
             self.is_silent(id.source).then_some(Stall::Source)
         };
         let rate = job.speed.rate;
-        let eta_millis = job
-            .total
-            .filter(|_| rate > 0)
-            .map(|total| total.saturating_sub(job.bytes).saturating_mul(1_000) / rate.max(1));
+        // How much has changed meanwhile, nobody knows.
+        let is_known = phase == MovePhase::Copying && stall.is_none();
+        let left = job.total.and_then(|total| total.checked_sub(job.bytes)).filter(|_| is_known);
+        let eta_millis = left.and_then(|left| left.saturating_mul(1_000).checked_div(rate));
         let (ranges, bytes, total) = (job.ranges.clone(), job.bytes, job.total);
         MoveReport { id, ranges, phase, stall, bytes, total, rate, eta_millis }
     }

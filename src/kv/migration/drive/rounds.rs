@@ -28,9 +28,31 @@ pub(super) struct Rounds {
     /// Since when the rate is not kept.
     hurried: Option<MonoMillis>,
     are_over: bool,
+    /// Another leader has begun the move: for how long its backlog has built up is unknown.
+    is_inherited: bool,
+    /// Bytes of its buckets, and those that were copied, when it last began to run.
+    start: Option<(u64, u64)>,
+    are_outgrown: bool,
 }
 
 impl Rounds {
+    pub(super) fn new(is_inherited: bool) -> Self {
+        Self { is_inherited, ..Self::default() }
+    }
+
+    /// The buckets have `total` bytes by now, and so many have been copied.
+    pub(super) fn compare(&mut self, total: u64, copied: u64) {
+        let start = *self.start.get_or_insert((total, copied));
+        let (grown, copied) = (total.saturating_sub(start.0), copied.saturating_sub(start.1));
+        self.are_outgrown = grown > copied.max(ROUND_BYTES);
+    }
+
+    /// Whether the buckets grow faster than they are copied. New keys fall ahead of the copy, so
+    /// it would hardly ever get to the changes.
+    pub(super) fn are_outgrown(&self) -> bool {
+        self.are_outgrown
+    }
+
     /// A page is applied, of a move that has `total` bytes by now.
     pub(super) fn count(&mut self, now: MonoMillis, round: Round, total: u64) {
         let begun = *self.begun.get_or_insert(now);
@@ -47,7 +69,8 @@ impl Rounds {
             let hurried = *self.hurried.get_or_insert(now);
             // How much is left is unknown. A copy twice as fast as the writers clears a backlog in the time that it
             // took to build up.
-            let is_hopeless = now.since(hurried) >= hurried.since(begun).min(HURRIED_MILLIS_MAX);
+            let built_up = if self.is_inherited { u64::MAX } else { hurried.since(begun) };
+            let is_hopeless = now.since(hurried) >= built_up.min(HURRIED_MILLIS_MAX);
             self.are_over |= self.done >= ROUNDS_MAX && (round.ends || is_hopeless);
         }
     }
@@ -55,6 +78,7 @@ impl Rounds {
     /// The move has stood still, and a new backlog has built up.
     pub(super) fn pause(&mut self) {
         (self.hurried, self.are_over) = (None, false);
+        (self.start, self.are_outgrown) = (None, false);
     }
 
     /// Whether the rate is not kept any more.
@@ -95,6 +119,20 @@ mod tests {
         assert_eq!(over_after(&mut rounds, 60), 60);
         rounds.pause();
         assert_eq!(over_after(&mut rounds, 30_000), HURRIED_MILLIS_MAX / 1_000);
+        assert_eq!(over_after(&mut Rounds::new(true), 0), HURRIED_MILLIS_MAX / 1_000);
+    }
+
+    #[test]
+    fn a_copy_of_rows_leaves_the_rate_while_they_come_faster_than_it_goes() {
+        let mut rounds = Rounds::default();
+        let is_outgrown = |(total, copied): (u64, u64)| {
+            rounds.compare(total * ROUND_BYTES, copied * ROUND_BYTES);
+            rounds.are_outgrown()
+        };
+        assert_eq!(
+            [(9, 5), (10, 5), (12, 6), (13, 9)].map(is_outgrown),
+            [false, false, true, false]
+        );
     }
 
     #[test]

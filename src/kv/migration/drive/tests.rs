@@ -57,7 +57,7 @@ impl Source {
                 }
                 match is_end {
                     false => Progress::Rows { behind: Some(place(at)) },
-                    true => Progress::Changes { through: Index(1), within: within(self.backlog) },
+                    true => Progress::Changes { through: Index(1), within: None },
                 }
             }
             Progress::Sessions { .. } => Progress::Changes { through: Index(1), within: None },
@@ -426,6 +426,7 @@ fn a_source_that_is_written_faster_than_copied_is_handed_off_in_the_end() {
 
 #[test]
 fn what_has_changed_in_a_large_bucket_is_copied_before_its_writers_wait() {
+    // The page with the last row has no room for a change.
     let mut bench = Bench::new(&[(1, Source { backlog: 200, ..Source::new(400, 1 << 20) })]);
     bench.follow(bench.goal(1));
     bench.run(9_000);
