@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 pub(super) struct Dates(Mutex<BTreeMap<GroupId, Arc<Mutex<Option<Date>>>>>);
 
 impl Dates {
-    /// Gives out what is news to a node that has run for so many milliseconds: how many have heard each message.
+    /// Gives out what is news to a node that has taken listeners for so many milliseconds: how many have heard each message.
     pub(super) fn give(
         &self,
         bulletin: Bulletin,
@@ -25,7 +25,7 @@ impl Dates {
         let newest = held(&self.0).entry(group).or_default().clone();
         let mut newest = held(&newest);
         let give_new = |one: Dated| {
-            // What is older than this process, the one before it may have had.
+            // What is older, its listeners may have heard elsewhere, or at the process before it.
             let is_known = Some(one.date) <= *newest || is_older(&one, now, uptime);
             *newest = newest.max(Some(one.date));
             if is_known { 0 } else { give(one.news) }

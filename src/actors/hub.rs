@@ -15,7 +15,7 @@ use bytes::Bytes;
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, RwLock};
 use tokio::sync::mpsc;
 
 /// By how and to what they listen.
@@ -36,6 +36,8 @@ pub(crate) struct Hub {
     asked: Mutex<BTreeMap<u64, Answers>>,
     tardy: Mutex<Tardy>,
     dates: Dates,
+    /// Before this nobody has listened here.
+    met: OnceLock<MonoMillis>,
 }
 
 /// Where the answers to a question go.
@@ -53,6 +55,7 @@ impl Hub {
             asked: Mutex::default(),
             tardy: Mutex::default(),
             dates: Dates::default(),
+            met: OnceLock::new(),
         }
     }
 
@@ -152,7 +155,13 @@ impl Hub {
 
     /// Brings what is new of it to the listeners: to how many, for each message.
     pub(super) fn give(&self, bulletin: Bulletin, now: MonoMillis) -> Vec<u64> {
-        self.dates.give(bulletin, now.0, |news| self.answer(&Question::Publish(news)).sum())
+        let uptime = self.met.get().map_or(0, |met| now.since(*met));
+        self.dates.give(bulletin, uptime, |news| self.answer(&Question::Publish(news)).sum())
+    }
+
+    /// The node has met its peers, or waits for them no longer: listeners may come.
+    pub(super) fn has_met(&self, when: impl FnOnce() -> MonoMillis) {
+        self.met.get_or_init(when);
     }
 
     /// Bytes of messages that are not taken yet.

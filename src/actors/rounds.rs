@@ -6,6 +6,7 @@ use crate::ids::NodeId;
 use crate::kv::{News, Question};
 use crate::net::message::{Bulletin, PUBSUB_PROTOCOL, PeerMessage, PortMessage, Tally};
 use crate::shard::SETTINGS_LEVEL;
+use crate::time::MonoMillis;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,10 +16,12 @@ use tokio::sync::mpsc;
 const PATIENCE: Duration = Duration::from_millis(tardy::PATIENCE_MILLIS);
 /// The same for other questions, and for room on the way: longer than it takes to find that a node is lost.
 const LONG_PATIENCE: Duration = Duration::from_secs(2);
-/// For so long after its start a node lets listeners and publishers wait for its peers, milliseconds. Those dial again
-/// after half a second at most.
+/// For so long after its start a node lets clients wait for its peers, milliseconds: longer than a dial that was in vain
+/// and the pause behind it.
 const MEETING_MILLIS: u64 = 3_000;
-/// Between two looks for room, or for peers.
+/// Between two looks then: thousands of clients may wait.
+const MEETING_LOOK: Duration = Duration::from_millis(20);
+/// Between two looks for room.
 const LOOK: Duration = Duration::from_millis(1);
 
 /// Publishers that are faster than a link wait, and leave half of it to others.
@@ -30,12 +33,17 @@ pub(super) async fn await_room(shared: &Shared, patience: Duration) {
     }
 }
 
+/// Waits while a node that has just started lacks something.
+pub(super) async fn await_meeting(shared: &Shared, lacks: impl Fn() -> bool) {
+    while shared.mono().0 < MEETING_MILLIS && lacks() {
+        tokio::time::sleep(MEETING_LOOK).await;
+    }
+}
+
 /// Waits until messages go between a node that has just started and all others.
 pub(super) async fn await_peers(shared: &Shared) {
-    let lacks_any = || shared.peers.connected().len() < shared.peers.all().len();
-    while shared.mono().0 < MEETING_MILLIS && lacks_any() {
-        tokio::time::sleep(LOOK).await;
-    }
+    await_meeting(shared, || shared.peers.connected().len() < shared.peers.all().len()).await;
+    shared.hub.has_met(|| shared.mono().min(MonoMillis(MEETING_MILLIS)));
 }
 
 /// What goes round, which says how long nodes are waited for.
@@ -151,7 +159,10 @@ impl Round {
                 let tardy = self.shared.hub.tardy();
                 self.missing.retain(|peer| !tardy.is_silent(*peer));
             }
-            Kind::Question => self.missing.retain(|peer| !self.shared.is_mute(*peer)),
+            Kind::Question => {
+                let is_new = |peer| self.shared.hub.tardy().is_new(peer, self.shared.mono());
+                self.missing.retain(|peer| !self.shared.is_mute(*peer) || is_new(*peer));
+            }
         }
         !self.missing.is_empty()
     }

@@ -11,10 +11,15 @@ use std::collections::BTreeMap;
 pub(super) const PATIENCE_MILLIS: u64 = 100;
 /// So many times in a row are no hiccup.
 const MISSES_MAX: u32 = 3;
+/// A node that has just connected counts as lost until its first pulse is taken in: for less than this, milliseconds.
+const NEW_MILLIS: u64 = 500;
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
-pub(super) struct Tardy(BTreeMap<NodeId, Record>);
+pub(super) struct Tardy {
+    records: BTreeMap<NodeId, Record>,
+    connected: BTreeMap<NodeId, MonoMillis>,
+}
 
 #[derive(Debug, Default)]
 struct Record {
@@ -27,18 +32,29 @@ struct Record {
 impl Tardy {
     /// Whether it is not waited for.
     pub(super) fn is_silent(&self, node: NodeId) -> bool {
-        self.0.get(&node).is_some_and(|record| record.is_silent)
+        self.records.get(&node).is_some_and(|record| record.is_silent)
+    }
+
+    /// There is a new connection to it: what happened to the last one says nothing.
+    pub(super) fn connected(&mut self, node: NodeId, now: MonoMillis) {
+        self.records.remove(&node);
+        self.connected.insert(node, now);
+    }
+
+    /// See [`NEW_MILLIS`].
+    pub(super) fn is_new(&self, node: NodeId, now: MonoMillis) -> bool {
+        self.connected.get(&node).is_some_and(|at| now.since(*at) < NEW_MILLIS)
     }
 
     /// It was waited for in vain.
     pub(super) fn missed(&mut self, node: NodeId) {
-        let record = self.0.entry(node).or_default();
+        let record = self.records.entry(node).or_default();
         record.misses += u32::from(!std::mem::replace(&mut record.is_silent, true));
     }
 
     /// All are asked a question.
     pub(super) fn asked(&mut self, number: u64, now: MonoMillis) {
-        for record in self.0.values_mut() {
+        for record in self.records.values_mut() {
             if record.trial.is_none_or(|(_, at)| now.since(at) > PATIENCE_MILLIS) {
                 record.trial = Some((number, now));
             }
@@ -47,10 +63,10 @@ impl Tardy {
 
     /// It has answered one.
     pub(super) fn heard(&mut self, node: NodeId, number: u64, now: MonoMillis) {
-        let Some(record) = self.0.get_mut(&node) else { return };
+        let Some(record) = self.records.get_mut(&node) else { return };
         record.is_silent &= record.misses >= MISSES_MAX;
         if record.trial.is_some_and(|(it, at)| it == number && now.since(at) < PATIENCE_MILLIS) {
-            self.0.remove(&node);
+            self.records.remove(&node);
         }
     }
 }
@@ -71,6 +87,15 @@ mod tests {
         }
         tardy.heard(NODE, number, MonoMillis(at + millis));
         !tardy.is_silent(NODE)
+    }
+
+    #[test]
+    fn who_has_connected_anew_is_waited_for() {
+        let mut tardy = Tardy::default();
+        tardy.missed(NODE);
+        tardy.connected(NODE, MonoMillis(1));
+        assert!(!tardy.is_silent(NODE));
+        assert_eq!([1, 1 + NEW_MILLIS].map(|at| tardy.is_new(NODE, MonoMillis(at))), [true, false]);
     }
 
     #[test]

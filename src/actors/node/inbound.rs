@@ -307,6 +307,7 @@ impl Inbound for NodeInbound {
 
     fn connected(&self, peer: NodeId, hello: &Hello, _: u16) {
         self.shared.peers.links.opened(peer, hello.incarnation);
+        self.shared.hub.tardy().connected(peer, self.shared.mono());
         self.shared.life.dismissed.store(false, Relaxed);
         let _ = self.shared.life.barred_by.compare_exchange(peer.0, 0, Relaxed, Relaxed);
         let is_stranger = !self.shared.kinship(peer, hello.incarnation).counts();

@@ -1,6 +1,7 @@
 //! Redis Cluster's questions, answered from the node's view of the cluster.
 
 use super::caller::Caller;
+use crate::actors::rounds::await_meeting;
 use crate::actors::router::{Mode, Router, Target, trouble_reply};
 use crate::actors::shared::Shared;
 use crate::ids::{Bucket, GroupId, NodeId};
@@ -127,6 +128,15 @@ pub(super) fn uninitialised() -> ReplyError {
 /// The view, or the error that there is none.
 pub(super) fn view(router: &Router) -> Result<ClusterView, ReplyError> {
     Ok(router.shared().view().ok_or_else(uninitialised)?.published_at(router.addresses()))
+}
+
+/// A node that has just started would name others for leaders that it has not met yet. Clients that go through all
+/// masters would miss keys then, and no redirection corrects that.
+pub(super) async fn await_leaders(shared: &Shared) {
+    let lacks = |view: ClusterView| {
+        view.table().needed_groups().into_iter().any(|group| view.leader(group).is_none())
+    };
+    await_meeting(shared, || shared.view().is_some_and(lacks)).await;
 }
 
 /// CLUSTER SLOTS.

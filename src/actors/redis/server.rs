@@ -3,7 +3,7 @@
 use super::caller::Caller;
 use super::memory::Memory;
 use super::{acl, cluster, info, keyspace, sentinel, settings, shardgroup};
-use crate::actors::rounds::Round;
+use crate::actors::rounds::{Round, await_peers};
 use crate::actors::tallies;
 use crate::kv::acl::Rights;
 use crate::kv::parse::ServerCommand;
@@ -48,6 +48,12 @@ pub(super) async fn run(caller: &Caller, command: ServerCommand) -> Reply {
         Ok(view) => answer(&view),
         Err(error) => error.into(),
     };
+    if let ServerCommand::ClusterSlots
+    | ServerCommand::ClusterShards
+    | ServerCommand::ClusterNodes = command
+    {
+        cluster::await_leaders(&shared).await;
+    }
     match command {
         ServerCommand::Info(sections) => Reply::Verbatim(info::text(caller, &sections).await),
         ServerCommand::ConfigGet(asked) => settings::get(caller, &asked),
@@ -70,6 +76,7 @@ pub(super) async fn run(caller: &Caller, command: ServerCommand) -> Reply {
         ServerCommand::LastSave => Reply::Integer((shared.wall().0 / 1_000).cast_signed()),
         ServerCommand::Time => Reply::time(shared.wall_micros()),
         ServerCommand::PubSub(question) => {
+            await_peers(&shared).await;
             let tallies = Round::begin(&shared, question.clone()).finish().await;
             pubsub(&question, tallies, caller.login.limits())
         }

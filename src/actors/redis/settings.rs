@@ -4,7 +4,7 @@ use super::caller::Caller;
 use super::{audit, fixed};
 use crate::actors::config;
 use crate::actors::policy::Policy;
-use crate::actors::rounds::Round;
+use crate::actors::rounds::{Round, await_peers};
 use crate::kv::acl::{DEFAULT_USER, User};
 use crate::kv::{Reply, ReplyError, glob};
 use crate::limits::REQUEST_TIMEOUT;
@@ -84,6 +84,7 @@ async fn newest(caller: &Caller) -> Result<Table, String> {
 async fn spread(caller: &Caller) -> Result<(), String> {
     let (shared, table) = (caller.router.shared(), newest(caller).await?);
     shared.policies.adopt(&table);
+    await_peers(&shared).await;
     Round::among_ports(&shared, PortMessage::Settings(table.encode_with_settings().into()))
         .finish()
         .await;

@@ -3,6 +3,7 @@
 use super::Connection;
 use crate::actors::redis::functions;
 use crate::actors::redis::transaction::Transaction;
+use crate::actors::rounds::await_peers;
 use crate::kv::parse::{
     ClientCommand, ClientFilter, ConnectionCommand, Hello, Kill, KillFilter, ReplyMode,
 };
@@ -57,6 +58,7 @@ impl Connection {
             }
             // Within a transaction, whose commands have one reply each.
             ConnectionCommand::Listen(topic, names) => {
+                await_peers(&self.shared).await;
                 // Rights may have changed since EXEC judged them.
                 self.revision = None;
                 self.listen(topic, names).pop()?
