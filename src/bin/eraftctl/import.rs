@@ -16,7 +16,7 @@ use crate::args::Import;
 use crate::progress::Progress;
 use crate::reach::{Reach, newest};
 use eraft::client::{Client, ClientError};
-use eraft::kv::{Command, Reply};
+use eraft::kv::Reply;
 use eraft::rdb::{DumpFile, RdbError, Record};
 use functions::Libraries;
 pub(crate) use functions::change_functions;
@@ -26,7 +26,7 @@ pub(crate) use lapses::{Lapses, now};
 pub(crate) use report::Counts;
 use std::fs::File;
 use std::path::Path;
-use steps::{Batch, Named, Step};
+use steps::{Batch, Named, Piece, Step};
 use tokio::sync::mpsc;
 use tokio::task::JoinSet;
 
@@ -227,12 +227,11 @@ impl<'a> Loading<'a> {
     async fn load_large(
         &mut self,
         name: Named,
-        mut pieces: mpsc::Receiver<Command>,
+        mut pieces: mpsc::Receiver<Piece>,
     ) -> Result<(), Trouble> {
         // If the last piece never comes, the reader says why. Where this ends before, it sees that nobody wants them.
-        while let Some(piece) = pieces.recv().await {
-            let is_last = piece.has_script();
-            match self.client.execute(piece).await.and_then(as_one) {
+        while let Some(Piece { command, is_last }) = pieces.recv().await {
+            match self.client.execute(command).await.and_then(as_one) {
                 Ok(Reply::Array(replies)) if is_last => match &replies[..] {
                     [.., Reply::Integer(placed @ 0..)] => {
                         return self.settle(name, Ok(Reply::Integer(*placed)));

@@ -33,6 +33,12 @@ impl fmt::Display for Named {
 /// Keys and the commands that make them, in any order.
 pub(super) type Batch = Vec<(Named, Command)>;
 
+/// One of the commands that make a large key.
+pub(super) struct Piece {
+    pub(super) command: Command,
+    pub(super) is_last: bool,
+}
+
 /// See the module's first lines.
 pub(super) enum Step {
     /// The text of a library of functions.
@@ -41,7 +47,7 @@ pub(super) enum Step {
     /// A key that is made by several commands, one after the other. The last one's reply counts.
     Large {
         name: Named,
-        pieces: mpsc::Receiver<Command>,
+        pieces: mpsc::Receiver<Piece>,
     },
     Expired,
     /// Something is not imported, and why.

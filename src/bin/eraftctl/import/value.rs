@@ -1,12 +1,11 @@
 //! One key's value as commands: a small one is restored as it stands in the file, a large one is made piece by piece
 //! under another name, so that nobody ever sees a part of it.
 
-use super::steps::{Named, Step, Stop};
+use super::steps::{Named, Piece, Step, Stop};
 use bytes::Bytes;
 use eraft::kv::{Command, Condition, Deadline, Digest, Eval, ExpireCondition, Expiry, Words};
 use eraft::rdb::{Delivery, Group, History, Part, translated};
 use eraft::shard::bucket_of;
-use std::sync::LazyLock;
 use tokio::sync::mpsc;
 
 /// A value of more bytes is not restored at once.
@@ -20,13 +19,25 @@ const PIECES_AHEAD: usize = 4;
 /// A large key that never gets all its pieces goes after a day.
 const HALF_MILLIS: i64 = 86_400_000;
 
-/// Whether the key has all its pieces; else it is removed. If somebody has removed the first ones, the next has made it
-/// anew, without a deadline.
-const WHOLE: &str = "
-if redis.call('PTTL', KEYS[1]) == -1 then
+/// Lets the first key name the second, under which pieces are put together. What it named is removed: an earlier import
+/// may have been ended before it had put that in its place.
+const BEGIN: &str = "
+local earlier = redis.call('SET', KEYS[1], KEYS[2], 'PX', ARGV[1], 'GET')
+if earlier then
+  redis.call('UNLINK', earlier)
+end
+";
+
+/// Of the same keys: whether the second has all its pieces; else it is removed. If somebody has removed the first
+/// pieces, the next has made it anew, without a deadline.
+const END: &str = "
+if redis.call('GET', KEYS[1]) == KEYS[2] then
   redis.call('UNLINK', KEYS[1])
 end
-return redis.call('EXISTS', KEYS[1])
+if redis.call('PTTL', KEYS[2]) == -1 then
+  redis.call('UNLINK', KEYS[2])
+end
+return redis.call('EXISTS', KEYS[2])
 ";
 
 /// Gives what was made its place: under the second key, in place of what is there if the argument is 1. Answers
@@ -55,9 +66,10 @@ pub(super) struct Value<'a> {
 
 /// Where pieces go.
 struct Large {
-    pieces: mpsc::Sender<Command>,
-    /// The name under which they are put together.
+    pieces: mpsc::Sender<Piece>,
+    /// The name under which they are put together, and the one by which later imports find that.
     name: Bytes,
+    sign: Bytes,
     has_begun: bool,
     /// It has a field of that name until it is whole, so that it does not go with those that expire.
     has_anchor: bool,
@@ -74,14 +86,17 @@ fn id(id: u128) -> Bytes {
     word(format_args!("{}-{}", (id >> 64) as u64, id as u64))
 }
 
-/// A short name that belongs to the same bucket, and to no application or other import.
-fn beside(name: &[u8]) -> Bytes {
-    static FIRST: LazyLock<u64> =
-        LazyLock::new(|| getrandom::u64().unwrap_or(u64::from(std::process::id()) << 32) / 2);
+/// A short name that belongs to the same bucket, and to no application. Its number is this one, or not much more.
+fn beside(name: &[u8], first: u64) -> Bytes {
     let (digest, bucket) = (Digest::of(name), bucket_of(name));
-    let mut names = (*FIRST..).map(|number| format!("eraft:import:{digest}:{number}"));
+    let mut names = (first..).map(|number| format!("eraft:import:{digest}:{number}"));
     let found = names.find(|other| bucket_of(other.as_bytes()) == bucket);
     found.expect("there is no end of names").into()
+}
+
+/// A number that no other import has, and far from 0.
+fn own_number() -> u64 {
+    getrandom::u64().unwrap_or(u64::from(std::process::id()) << 32) >> 2 | 1 << 62
 }
 
 fn command(words: Vec<Bytes>) -> Command {
@@ -224,7 +239,8 @@ impl<'a> Value<'a> {
                 steps.blocking_send(Step::Large { name: self.name.clone(), pieces: receiver })?;
                 none.insert(Large {
                     pieces,
-                    name: beside(&self.name.name),
+                    name: beside(&self.name.name, own_number()),
+                    sign: beside(&self.name.name, 0),
                     has_begun: false,
                     has_anchor: false,
                     group: Bytes::new(),
@@ -235,13 +251,13 @@ impl<'a> Value<'a> {
         self.bytes = 0;
         let mut commands = large.commands(std::mem::take(&mut self.parts));
         if !std::mem::replace(&mut large.has_begun, true) {
-            // An earlier attempt may have ended before it had put it in its place.
-            commands.insert(0, Command::Del { keys: vec![large.name.clone()] });
+            let keys = vec![large.sign.clone(), large.name.clone()];
+            commands.insert(0, script(BEGIN, keys, vec![word(HALF_MILLIS)]));
             commands.push(expire(large.name.clone(), Deadline::After(HALF_MILLIS)));
         }
-        let piece = Command::Together { watched: Vec::new(), commands };
+        let command = self.name.placed(Command::Together { watched: Vec::new(), commands });
         // Who takes them may have given up: then the rest is read and forgotten.
-        let _ = large.pieces.blocking_send(self.name.placed(piece));
+        let _ = large.pieces.blocking_send(Piece { command, is_last: false });
         Ok(())
     }
 
@@ -277,8 +293,8 @@ impl<'a> Value<'a> {
         if !self.parts.is_empty() {
             self.send(steps)?;
         }
-        if let Some(Large { pieces, name, has_anchor, .. }) = self.large {
-            let mut commands = vec![script(WHOLE, vec![name.clone()], Vec::new())];
+        if let Some(Large { pieces, name, sign, has_anchor, .. }) = self.large {
+            let mut commands = vec![script(END, vec![sign, name.clone()], Vec::new())];
             commands.extend(has_anchor.then(|| words([b"HDEL", &name, &name])));
             // Not by the script, which would take it for the group's time and not for that of the clocks.
             commands.push(match self.deadline {
@@ -287,8 +303,8 @@ impl<'a> Value<'a> {
             });
             let replaces = word(u8::from(self.replaces));
             commands.push(script(PLACE, vec![name, key.clone()], vec![replaces]));
-            let commands = commands.into_iter().map(|command| self.name.placed(command)).collect();
-            let _ = pieces.blocking_send(Command::Together { watched: Vec::new(), commands });
+            let command = self.name.placed(Command::Together { watched: Vec::new(), commands });
+            let _ = pieces.blocking_send(Piece { command, is_last: true });
         }
         Ok(None)
     }
