@@ -19,6 +19,8 @@ const LONG_PATIENCE: Duration = Duration::from_secs(2);
 /// For so long after its start a node lets clients wait for its peers, milliseconds: longer than a dial that was in vain
 /// and the pause behind it.
 const MEETING_MILLIS: u64 = 3_000;
+/// For a drained node, which may be a helper that is gone for good.
+const HELPER_MILLIS: u64 = 1_000;
 /// Between two looks then: thousands of clients may wait.
 const MEETING_LOOK: Duration = Duration::from_millis(20);
 /// Between two looks for room.
@@ -42,7 +44,10 @@ pub(super) async fn await_meeting(shared: &Shared, lacks: impl Fn() -> bool) {
 
 /// Waits until messages go between a node that has just started and all others.
 pub(super) async fn await_peers(shared: &Shared) {
-    await_meeting(shared, || shared.peers.connected().len() < shared.peers.all().len()).await;
+    let is_drained = |node| shared.routing().is_some_and(|it| it.table().draining.contains(&node));
+    let is_given_up = |node| shared.mono().0 >= HELPER_MILLIS && is_drained(node);
+    let is_awaited = |node| !shared.peers.is_connected(node) && !is_given_up(node);
+    await_meeting(shared, || shared.peers.all().into_iter().any(is_awaited)).await;
     shared.hub.has_met(|| shared.mono().min(MonoMillis(MEETING_MILLIS)));
 }
 

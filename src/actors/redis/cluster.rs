@@ -134,7 +134,13 @@ pub(super) fn view(router: &Router) -> Result<ClusterView, ReplyError> {
 /// masters would miss keys then, and no redirection corrects that.
 pub(super) async fn await_leaders(shared: &Shared) {
     let lacks = |view: ClusterView| {
-        view.table().needed_groups().into_iter().any(|group| view.leader(group).is_none())
+        let is_here = |group| {
+            view.table().groups.get(&group).is_some_and(|it| it.replicas.contains(&shared.node))
+        };
+        // Of other groups the view may have a guess.
+        let is_told = |group| is_here(group) || shared.finding.guesses.claimant(group).is_some();
+        let is_known = |group| view.leader(group).is_some() && is_told(group);
+        !view.table().needed_groups().into_iter().all(is_known)
     };
     await_meeting(shared, || shared.view().is_some_and(lacks)).await;
 }
