@@ -11,7 +11,7 @@
 //! ```
 //!
 //! In `Probe` one append is on its way at a time, in `Replicate` a window of them, in `Snapshot` none.
-//! Always `matched < next`.
+//! A peer that asks for a snapshot is not caught up while it does. Always `matched < next`.
 
 use super::config::Config;
 use super::entry::{Entry, Membership};
@@ -20,6 +20,9 @@ use super::log::Log;
 use super::staff::Relay;
 use super::thrift::Pace;
 use crate::ids::{Index, NodeId};
+
+/// Answers to heartbeats that may overtake a request for a snapshot.
+const ASKING_ANSWERS: u32 = 20;
 
 /// See the module.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -71,8 +74,9 @@ pub(super) struct Progress {
     /// It does not even belong to the membership.
     pub(super) observer: bool,
     pub(super) state: ProgressState,
-    /// It has asked for the snapshot that is on its way: no news of its log says that it has got it.
-    pub(super) lacks_state: bool,
+    /// It has asked for the snapshot that is on its way, and counts as lacking a state for so many more answers to
+    /// heartbeats. No news of its log says that it has got one.
+    lacks_state: u32,
     /// The last index on the peer's disk that agrees with this log.
     pub(super) matched: Index,
     /// The index of the entry to send next.
@@ -126,7 +130,7 @@ impl Progress {
             learner,
             observer: false,
             state: ProgressState::Probe,
-            lacks_state: false,
+            lacks_state: 0,
             matched: Index(0),
             next: last.next(),
             paused: false,
@@ -290,7 +294,7 @@ impl Progress {
             match self.state {
                 ProgressState::Probe => self.become_replicate(),
                 ProgressState::Replicate => self.inflights.free_through(index),
-                ProgressState::Snapshot(_) if self.lacks_state || self.matched < base => {}
+                ProgressState::Snapshot(_) if self.lacks_state > 0 || self.matched < base => {}
                 // Caught up as far as this log reaches back, by whatever snapshot.
                 ProgressState::Snapshot(_) => self.become_replicate(),
             }
@@ -333,6 +337,11 @@ impl Progress {
         if self.retry && self.probing_ticks == 0 {
             self.retry = false;
             self.paused = false;
+            // It asks no more: an earlier leader's snapshot has come.
+            if self.lacks_state == 1 {
+                self.snapshot_failed();
+            }
+            self.lacks_state = self.lacks_state.saturating_sub(1);
             self.due |= self.matched < last || self.state == ProgressState::Probe;
         }
     }
@@ -362,6 +371,14 @@ impl Progress {
         self.commit_sent = index;
     }
 
+    /// It has asked for a snapshot, as it does with each answer to a heartbeat until it has one. `is_begun`: for that
+    /// reason one was begun just now.
+    pub(super) fn asked_for_snapshot(&mut self, is_begun: bool) {
+        if is_begun || self.lacks_state > 0 {
+            self.lacks_state = ASKING_ANSWERS;
+        }
+    }
+
     /// The snapshot did not arrive.
     pub(super) fn snapshot_failed(&mut self) {
         self.state = ProgressState::Probe;
@@ -375,7 +392,7 @@ impl Progress {
 
     fn reset(&mut self, state: ProgressState) {
         self.state = state;
-        self.lacks_state = false;
+        self.lacks_state = 0;
         self.paused = false;
         self.due = false;
         self.fetching = None;

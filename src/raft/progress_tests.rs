@@ -120,15 +120,23 @@ fn a_snapshot_ends_by_report_or_by_catching_up() {
 }
 
 #[test]
-fn a_snapshot_that_was_asked_for_ends_by_report_alone() {
+fn who_asks_for_a_snapshot_is_not_caught_up_until_it_asks_no_more() {
     let snapshot = ProgressState::Snapshot(Index(15));
     let mut blank = peer(10, snapshot);
-    blank.lacks_state = true;
+    blank.asked_for_snapshot(true);
     assert!(blank.accepted(Index(20), Index(5)));
     assert_eq!((blank.state, blank.matched), (snapshot, Index(20)));
-    blank.become_probe();
-    blank.accepted(Index(20), Index(5));
-    assert_eq!((blank.state, blank.lacks_state), (ProgressState::Replicate, false));
+    let mut after_answers = |asks: bool| {
+        for _ in 0..ASKING_ANSWERS {
+            blank.retry = true;
+            blank.reopen(Index(20));
+            if asks {
+                blank.asked_for_snapshot(false);
+            }
+        }
+        blank.state
+    };
+    assert_eq!([after_answers(true), after_answers(false)], [snapshot, ProgressState::Probe]);
 }
 
 #[test]

@@ -182,12 +182,13 @@ impl Raft {
         let peer = leader.peer_mut(from).ok_or(StepError::NotMember(from))?;
         peer.heard();
         // It asks again at the next heartbeat if this leader has yet to learn what is committed.
-        if index_min <= commit && !matches!(peer.state, ProgressState::Snapshot(_)) {
+        let begins = index_min <= commit && !matches!(peer.state, ProgressState::Snapshot(_));
+        if begins {
             // Its log is fine and still counts; only nothing more is sent meanwhile.
             peer.become_snapshot(applied.max(index_min));
-            peer.lacks_state = true;
             self.outbox.snapshots.push(SnapshotNeeded { to: from, index_min });
         }
+        peer.asked_for_snapshot(begins);
         Ok(())
     }
 }
