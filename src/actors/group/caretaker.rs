@@ -13,8 +13,8 @@
 //! What must always hold:
 //! - one change at a time, and none that would leave fewer living voters than a majority;
 //! - whoever comes back with another disk loses its vote before the new disk is anything but a learner;
-//! - voters go only when all that are to stay are voters, and a majority of them keeps up, so that the data
-//!   is there before it is deleted.
+//! - voters go only when all that are to stay are voters, and a majority of the rest keeps up, so that the
+//!   data is there before it is deleted.
 
 use crate::ids::{GroupId, Incarnation, Index, NodeId, Term};
 use crate::limits;
@@ -38,7 +38,7 @@ const SILENT_MILLIS: u64 = 1_000;
 /// lives on its node may be known by another disk, and take itself for a member as long as the
 /// leader speaks to it: after that it says hello. Longer than between two words of one that waits.
 const GONE_MILLIS: u64 = 10_000;
-/// So long a leader that has to go tries to hand the lead over, milliseconds; then it goes anyway. Who declines has much
+/// So long a leader that has to go tries to hand the lead over, milliseconds; then it goes without. Who declines has much
 /// to apply, and would serve nobody until that is done.
 const HAND_OVER_MILLIS: u64 = 60_000;
 /// Between two attempts to hand the lead over, milliseconds. Writes wait during one, so it is a quarter of the time since
@@ -84,7 +84,7 @@ pub struct Caretaker {
     arrived: BTreeMap<NodeId, (Incarnation, MonoMillis)>,
     /// A replica whose disk has forgotten something, and when it said so last.
     forgotten: BTreeMap<NodeId, (Incarnation, MonoMillis)>,
-    /// The lead that the next two are about.
+    /// The lead that the next three are about.
     term: Term,
     /// Since when a peer has had everything.
     steady: BTreeMap<NodeId, MonoMillis>,
@@ -92,7 +92,7 @@ pub struct Caretaker {
     silent: BTreeMap<NodeId, MonoMillis>,
     /// Since when this leader tries to hand the lead over, when it tries next, and how often it has.
     handing: Option<(MonoMillis, MonoMillis, usize)>,
-    /// Learners that lack entries up to here are not promoted.
+    /// Who lacks entries up to here does not have everything.
     needed: Index,
 }
 
@@ -144,11 +144,10 @@ impl Caretaker {
         if members.is_joint() || changing || seen.transfer.is_some() {
             return Care::Wait;
         }
-        let care = self.next(seen, now);
-        if !matches!(care, Care::HandOver(_) | Care::Wait) {
+        if self.wants(seen.id) {
             self.handing = None;
         }
-        care
+        self.next(seen, now)
     }
 
     /// Notes since when peers have everything, and since when members are silent.
@@ -156,6 +155,7 @@ impl Caretaker {
         if std::mem::replace(&mut self.term, seen.term) != seen.term {
             self.steady.clear();
             self.silent.clear();
+            self.handing = None;
         }
         let has_all = |peer: &&PeerStatus| {
             peer.state == ProgressState::Replicate
