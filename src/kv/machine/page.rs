@@ -214,8 +214,8 @@ impl Machine {
             rows.range(&from, &to, &mut |row, value| {
                 end = part_place(row).map(|(tree, node)| {
                     let place = PartPlace { bucket, tree, node };
-                    // What is marked comes with the changes. New nodes lie ahead, so a queue that is written
-                    // faster than it is copied would have no end.
+                    // Nobody needs what is abandoned. What is marked comes with the changes: new nodes lie ahead, so a
+                    // queue that is written faster than it is copied would have no end.
                     if self.is_abandoned(rows, bucket, tree)
                         || self.is_marked(rows, id.number, place, outgoing.begun)
                     {

@@ -30,6 +30,8 @@ pub(super) const ROUNDS_THROTTLED: u32 = 4;
 pub(super) const ROUNDS_MAX: u32 = 8;
 /// But a backlog is copied without the rate for up to so long first.
 pub(super) const HURRIED_MILLIS_MAX: u64 = 600_000;
+/// And for so long at least by a leader that does not know since when it has built up.
+pub(super) const INHERITED_MILLIS: u64 = 120_000;
 /// How long a rest that was small is taken to be.
 pub(super) const SMALL_MILLIS: u64 = 1_000;
 

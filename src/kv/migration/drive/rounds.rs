@@ -1,7 +1,9 @@
 //! The catching up of a move whose rest does not become small: when it leaves the rate, and when its writers are
 //! made to wait all the same.
 
-use super::bounds::{HURRIED_MILLIS_MAX, ROUND_BYTES, ROUNDS_MAX, ROUNDS_THROTTLED};
+use super::bounds::{
+    HURRIED_MILLIS_MAX, INHERITED_MILLIS, ROUND_BYTES, ROUNDS_MAX, ROUNDS_THROTTLED,
+};
 use crate::time::MonoMillis;
 
 /// What a page tells of the catching up.
@@ -47,7 +49,7 @@ impl Rounds {
         self.are_outgrown = grown > copied.max(ROUND_BYTES);
     }
 
-    /// Whether the buckets grow faster than they are copied. New keys fall ahead of the copy, so
+    /// Whether the buckets have grown by more than was copied. New keys fall ahead of the copy, so
     /// it would hardly ever get to the changes.
     pub(super) fn are_outgrown(&self) -> bool {
         self.are_outgrown
@@ -69,7 +71,8 @@ impl Rounds {
             let hurried = *self.hurried.get_or_insert(now);
             // How much is left is unknown. A copy twice as fast as the writers clears a backlog in the time that it
             // took to build up.
-            let built_up = if self.is_inherited { u64::MAX } else { hurried.since(begun) };
+            let built_up =
+                hurried.since(begun).max(if self.is_inherited { INHERITED_MILLIS } else { 0 });
             let is_hopeless = now.since(hurried) >= built_up.min(HURRIED_MILLIS_MAX);
             self.are_over |= self.done >= ROUNDS_MAX && (round.ends || is_hopeless);
         }
@@ -119,7 +122,7 @@ mod tests {
         assert_eq!(over_after(&mut rounds, 60), 60);
         rounds.pause();
         assert_eq!(over_after(&mut rounds, 30_000), HURRIED_MILLIS_MAX / 1_000);
-        assert_eq!(over_after(&mut Rounds::new(true), 0), HURRIED_MILLIS_MAX / 1_000);
+        assert_eq!(over_after(&mut Rounds::new(true), 0), INHERITED_MILLIS / 1_000);
     }
 
     #[test]
