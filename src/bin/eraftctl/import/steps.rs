@@ -21,6 +21,12 @@ impl Named {
         command.place_in(u8::try_from(self.database).expect("others are refused"));
         command
     }
+
+    /// Several as one. Each is placed by itself: a script has its database in it.
+    pub(super) fn together(&self, commands: Vec<Command>) -> Command {
+        let commands = commands.into_iter().map(|command| self.placed(command)).collect();
+        Command::Together { watched: Vec::new(), commands }
+    }
 }
 
 impl fmt::Display for Named {

@@ -255,7 +255,7 @@ impl<'a> Value<'a> {
             commands.insert(0, script(BEGIN, keys, vec![word(HALF_MILLIS)]));
             commands.push(expire(large.name.clone(), Deadline::After(HALF_MILLIS)));
         }
-        let command = self.name.placed(Command::Together { watched: Vec::new(), commands });
+        let command = self.name.together(commands);
         // Who takes them may have given up: then the rest is read and forgotten.
         let _ = large.pieces.blocking_send(Piece { command, is_last: false });
         Ok(())
@@ -303,7 +303,7 @@ impl<'a> Value<'a> {
             });
             let replaces = word(u8::from(self.replaces));
             commands.push(script(PLACE, vec![name, key.clone()], vec![replaces]));
-            let command = self.name.placed(Command::Together { watched: Vec::new(), commands });
+            let command = self.name.together(commands);
             let _ = pieces.blocking_send(Piece { command, is_last: true });
         }
         Ok(None)
