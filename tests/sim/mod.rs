@@ -51,5 +51,6 @@ mod scanners;
 pub(crate) mod seeds;
 mod stewards;
 mod swarm;
+mod turns;
 mod warden;
 mod world;

@@ -3,7 +3,7 @@
 //! time, and says what it wants done. The actor around it has nothing to decide.
 //!
 //! A unit becomes an entry in `units`, which is written and applied by `readys`; `care` looks after lead and members,
-//! `expiry` after keys that are due.
+//! `expiry` after keys that are due, `offers` after snapshots.
 //!
 //! What must always hold:
 //! - a message that promises something leaves only after the sync that covers it;
@@ -13,15 +13,14 @@
 
 mod care;
 mod expiry;
+mod offers;
 mod readys;
 mod units;
 
 use super::backlog::Backlog;
 use super::caretaker::Caretaker;
 use super::clock::StampClock;
-use super::event::{
-    Applied, ApplyItem, Effects, Event, Fullness, Lead, Leaver, Now, Offer, ReplyTo, SnapshotUse,
-};
+use super::event::{Applied, ApplyItem, Effects, Event, Fullness, Lead, Leaver, Now, ReplyTo};
 use super::freshness::Freshness;
 use super::line::Line;
 use super::log_span::LogSpan;
@@ -39,8 +38,8 @@ use crate::ids::{Era, Generation, GroupId, Incarnation, Index, NodeId, ReadyNumb
 use crate::limits;
 use crate::net::message::{Refusal, Unit};
 use crate::raft::{
-    Decree, DecreeError, Membership, Message, MessageBody, ProgressState, Raft, ReadContext, Ready,
-    Role, SnapshotMeta, Status, StepError,
+    Decree, DecreeError, Membership, Message, MessageBody, Raft, ReadContext, Ready, Role, Status,
+    StepError,
 };
 use crate::time::{MonoMillis, UnixMillis};
 use std::collections::{BTreeMap, VecDeque};
@@ -267,42 +266,6 @@ impl Driver {
     #[must_use]
     pub fn membership(&self) -> &Membership {
         self.raft.membership()
-    }
-
-    /// What a view of the state at `applied`, where `membership` is in force, stands for, if the log still
-    /// knows.
-    #[must_use]
-    pub fn snapshot_meta(&self, applied: Index, membership: Membership) -> Option<SnapshotMeta> {
-        let term = self.raft.term_at(applied)?;
-        Some(SnapshotMeta { index: applied, term, membership })
-    }
-
-    /// Whether a snapshot of this leader is of use here.
-    #[must_use]
-    pub fn use_of_snapshot(&self, from: NodeId, term: Term, meta: &SnapshotMeta) -> SnapshotUse {
-        let leader = self.raft.leader();
-        let is_current = term == self.raft.term() && leader == Some(from);
-        // A leader of the past that does not lead now either will not come back with it.
-        let is_past = term < self.raft.term() && leader.is_some_and(|leader| leader != from);
-        match self.raft.check_snapshot(meta) {
-            Ok(()) if is_current => SnapshotUse::Wanted,
-            Ok(()) if !is_past => SnapshotUse::NotNow,
-            _ => SnapshotUse::Never,
-        }
-    }
-
-    /// Whether a snapshot is to be sent to this peer, as far as the core knows.
-    #[must_use]
-    pub fn owes_snapshot(&self, peer: NodeId) -> bool {
-        let owes = |state| matches!(state, ProgressState::Snapshot(_));
-        self.raft.status().peers.iter().any(|one| one.id == peer && owes(one.state))
-    }
-
-    fn snapshot_offered(&mut self, offer: Offer, out: &mut Effects) {
-        match self.raft.snapshot_offered(offer.from, offer.term, &offer.meta) {
-            Ok(wanted) => out.offers.push((offer, wanted)),
-            Err(_) => out.rejected += 1,
-        }
     }
 
     /// Takes an event in, and says what is to be done.
