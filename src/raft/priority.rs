@@ -53,6 +53,13 @@ impl Raft {
         self.return_lead();
     }
 
+    /// This leader does not give the lead back for so many election time-outs, unless it hears anew who is unfit.
+    pub(crate) fn keep_lead(&mut self, time_outs: u32) {
+        if let Some(leader) = self.leader_mut() {
+            leader.return_pause = leader.return_pause.max(time_outs);
+        }
+    }
+
     /// What decides who is preferred; the fit before the unfit.
     pub(super) fn rank(&self, id: NodeId) -> (bool, u32) {
         (!self.unfit.contains(&id), self.priority(id))

@@ -116,6 +116,11 @@ impl Caretaker {
         self.wish.replicas.contains(&node)
     }
 
+    /// Whether a table is known, and does not.
+    pub(super) fn dismisses(&self, node: NodeId) -> bool {
+        !self.wish.replicas.is_empty() && !self.wants(node)
+    }
+
     /// A replica on `node` is there, and wants to belong to the group under this disk.
     pub fn arrived(&mut self, node: NodeId, disk: Incarnation, now: MonoMillis) {
         if self.arrived.len() < limits::MEMBERS_MAX || self.arrived.contains_key(&node) {

@@ -17,6 +17,9 @@ const CARE_MILLIS: u64 = 100;
 /// Reads that ask for somebody who wants to go; clients' reads are numbered from 1.
 const LEAVING: u64 = 1 << 63;
 
+/// So many election time-outs an heir has to remove the leader before it, who may be fitter and would get the lead back.
+const PARTING_TIME_OUTS: u32 = 4;
+
 /// Between two offers of the lead by a replica that is behind.
 const OFFER_TICKS: u32 = 10;
 /// So long after it has said so, its lead has arrived, milliseconds.
@@ -63,6 +66,9 @@ impl Driver {
 
     /// This replica begins to lead. If it only relieves its leader, the lead is no gift that is to stay here.
     pub(super) fn look_at_gift(&mut self, now: MonoMillis) {
+        if self.lead_given_by().is_some_and(|giver| self.caretaker.dismisses(giver)) {
+            self.raft.keep_lead(PARTING_TIME_OUTS);
+        }
         let burdened = self.burdened_peer.take().filter(|(_, at)| now.since(*at) < RELIEF_MILLIS);
         self.given.take_if(|(_, giver)| burdened.is_some_and(|(peer, _)| peer == *giver));
     }
