@@ -299,13 +299,8 @@ impl Following {
     /// Bytes of commands that that Redis has sent, or is about to.
     async fn end(&mut self, address: &Address) -> Result<u64, Trouble> {
         say("ending, once everything is here that was written there");
-        let (history, start) = self.received.start.get().expect("it comes before the dump");
-        let last = Position::last(address).await?;
-        if last.history.is_some_and(|other| other != *history) {
-            return Err(Trouble::new(format!(
-                "{address} is not the Redis any more that was followed"
-            )));
-        }
+        let (history, start) = self.received.began();
+        let last = Position::last(address).await?.within(history, address)?;
         self.is_cut_off = last.is_cut_off;
         Ok(last.offset.saturating_sub(*start))
     }
@@ -364,7 +359,8 @@ impl Following {
         let (mut done, mut progress) = (0, Progress::new(keys.len() as u64));
         let (sender, mut rounds) = mpsc::channel::<Round>(1);
         let take = move |round| sender.blocking_send(round).is_ok();
-        let copying = spawn_blocking(move || copy::copy(&address, &keys, take));
+        let history = self.received.began().0.clone();
+        let copying = spawn_blocking(move || copy::copy(&address, &history, &keys, take));
         while let Some(round) = rounds.recv().await {
             progress.tell(done, "keys are copied anew");
             done += round.len() as u64;

@@ -2,6 +2,7 @@
 
 use super::address::Address;
 use super::portions::{portions, weigh};
+use super::position::Position;
 use super::upstream::Upstream;
 use crate::answer::Trouble;
 use crate::import::now;
@@ -18,10 +19,13 @@ const ROUND_BYTES: usize = 8 * 1024 * 1024;
 /// Hands over the commands that make these keys what they are there, some at a time, until nobody takes them.
 pub(super) fn copy(
     address: &Address,
+    history: &str,
     keys: &[Bytes],
     mut take: impl FnMut(Vec<Command>) -> bool,
 ) -> Result<(), Trouble> {
     let mut redis = Upstream::for_keys(address)?;
+    // One that has come back empty would have them all deleted.
+    Position::ask(&mut redis)?.within(history, address)?;
     for keys in keys.chunk_by(|one, other| split(one).0 == split(other).0) {
         redis.ask(&[b"SELECT", split(&keys[0]).0.to_string().as_bytes()])?;
         for keys in keys.chunks(KEYS_MAX) {

@@ -14,7 +14,7 @@ const AGAIN: Duration = Duration::from_millis(200);
 /// See the module's first line.
 pub(super) struct Position {
     /// Offsets mean something only within the history of this name.
-    pub(super) history: Option<String>,
+    history: Option<String>,
     pub(super) offset: u64,
     pub(super) is_replica: bool,
     /// Its master may have more.
@@ -24,14 +24,25 @@ pub(super) struct Position {
 impl Position {
     pub(super) async fn of(address: &Address) -> Result<Self, Trouble> {
         let address = address.clone();
-        let asking = spawn_blocking(move || {
-            let mut upstream = Upstream::connect(&address)?;
-            let info = upstream.ask(&[b"INFO", b"replication"])?;
-            let Reply::Bulk(text) = info else { return Err(upstream.trouble("it has no INFO")) };
-            Self::read(&String::from_utf8_lossy(&text))
-                .ok_or_else(|| upstream.trouble("it does not say how far it is"))
-        });
+        let asking = spawn_blocking(move || Self::ask(&mut Upstream::connect(&address)?));
         asking.await.map_err(|error| Trouble::new(error.to_string()))?
+    }
+
+    pub(super) fn ask(upstream: &mut Upstream) -> Result<Self, Trouble> {
+        let info = upstream.ask(&[b"INFO", b"replication"])?;
+        let Reply::Bulk(text) = info else { return Err(upstream.trouble("it has no INFO")) };
+        Self::read(&String::from_utf8_lossy(&text))
+            .ok_or_else(|| upstream.trouble("it does not say how far it is"))
+    }
+
+    /// Refuses a Redis that was restarted, or has failed over, since that history was followed.
+    pub(super) fn within(self, history: &str, address: &Address) -> Result<Self, Trouble> {
+        if self.history.as_ref().is_some_and(|other| other != history) {
+            return Err(Trouble::new(format!(
+                "{address} is not the Redis any more that was followed"
+            )));
+        }
+        Ok(self)
     }
 
     /// Its final position. That is asked for again for up to a minute: to give up costs the whole import.

@@ -30,6 +30,13 @@ pub(super) struct Received {
     pub(super) is_over: AtomicBool,
 }
 
+impl Received {
+    /// The history that is followed, and from where on.
+    pub(super) fn began(&self) -> &(String, u64) {
+        self.start.get().expect("it comes before the dump")
+    }
+}
+
 fn local(error: io::Error) -> Trouble {
     Trouble::new(format!("cannot keep what comes: {error}; TMPDIR names the place for it"))
 }
