@@ -135,6 +135,27 @@ fn a_huge_value_that_goes_again_ends_nothing_and_a_refusal_counts_though_nobody_
 }
 
 #[test]
+fn one_import_follows_a_redis_at_a_time_and_notices_a_flush() {
+    let Some(redis) = Redis::start_with(&AT_ONCE) else { return };
+    let (cluster, mut theirs) = (Cluster::start_plain(gate::half()), client(&redis.address));
+    let (mut killed, _) = follow(&cluster, &redis);
+    killed.kill().and_then(|()| killed.wait()).expect("it ends");
+    let (import, _) = follow(&cluster, &redis);
+    let second = cluster.ctl(&["import", "--once", &format!("redis://{}", redis.address)]);
+    assert!(
+        !second.status.success() && text(&second).contains("end that one first"),
+        "{}",
+        text(&second)
+    );
+
+    theirs.line("INCR counter");
+    until("it has come", || (cluster.client(1).line("GET counter").text() == "1").then_some(()));
+    cluster.client(1).line("FLUSHALL");
+    let output = import.wait_with_output().expect("it ends");
+    assert!(!output.status.success() && text(&output).contains("flushed"), "{}", text(&output));
+}
+
+#[test]
 fn a_counted_hyperloglog_is_the_same_and_the_redis_writes_no_file() {
     let Some(redis) = Redis::start_with(&AT_ONCE) else { return };
     let mut theirs = client(&redis.address);

@@ -7,6 +7,7 @@
 
 mod address;
 mod carry;
+mod claim;
 mod compare;
 mod copy;
 mod portions;
@@ -25,6 +26,7 @@ use crate::reach::{Reach, newest};
 pub(crate) use address::Address;
 use bytes::{Bytes, BytesMut};
 use carry::carry;
+use claim::Claim;
 use compare::compare;
 use eraft::client::Client;
 use eraft::database::split;
@@ -105,18 +107,22 @@ pub(crate) async fn run(
     let mut counts = Counts::default();
     let lapses = Arc::<Mutex<Lapses>>::default();
     let choice = Choice { replaces, buckets: None, lapses: (!once).then(|| lapses.clone()) };
+    let claim = Claim::take(&client, &received.began().0).await;
+    let claim = claim.inspect_err(|_| received.is_over.store(true, Relaxed))?;
     let loaded = load_opened(reach, dump, choice, &mut counts).await;
     if loaded.is_err() || once {
         received.is_over.store(true, Relaxed);
+        let loaded = claim.end_after(loaded).await;
         let loaded = if counts.written > 0 { loaded.map_err(broken_off) } else { loaded };
         return conclude(reach, &counts, &address.to_string(), loaded);
     }
     say(&counts.text(&address.to_string()));
     if counts.there > 0 {
         received.is_over.store(true, Relaxed);
-        return Err(Trouble::new(
+        let mixed = Trouble::new(
             "these keys would go on as a mixture of both: say --replace, or begin with an empty cluster",
-        ));
+        );
+        return claim.end_after(Err(mixed)).await;
     }
     let mut following = Following {
         client,
@@ -135,10 +141,12 @@ pub(crate) async fn run(
         missed: 0,
         is_cut_off: false,
     };
-    let done = following.follow(address, &mut receiving).await;
+    let mut done = following.follow(address, &mut receiving, &claim).await;
     received.is_over.store(true, Relaxed);
-    done.map_err(broken_off)?;
-    following.copy_lapsed(address).await.map_err(broken_off)?;
+    if done.is_ok() {
+        done = following.copy_lapsed(address).await;
+    }
+    claim.end_after(done).await.map_err(broken_off)?;
     let Following { commands, refused, is_cut_off, .. } = following;
     if reach.json {
         print_json(&json!({ "keys": counts.written, "commands": commands, "refused": refused }))?;
@@ -221,6 +229,7 @@ impl Following {
         &mut self,
         address: &Address,
         receiving: &mut JoinHandle<Result<(), Trouble>>,
+        claim: &Claim,
     ) -> Result<(), Trouble> {
         let heard = |kind| {
             signal(kind).map_err(|error| Trouble::new(format!("cannot hear signals: {error}")))
@@ -230,6 +239,7 @@ impl Following {
         let (mut comparing, mut is_compared, mut until) = (None, false, None);
         let mut told = Instant::now();
         loop {
+            claim.check()?;
             let count = self.step().await?;
             if until.is_some_and(|until| self.done() >= until) {
                 return Ok(());
