@@ -27,6 +27,14 @@ impl BucketRange {
         u32::from(self.last.0 - self.first.0) + 1
     }
 
+    /// Whether these have every bucket, and none twice.
+    pub(crate) fn have_each_once(mut ranges: Vec<Self>) -> bool {
+        ranges.sort_unstable();
+        let behind =
+            |next, range: &Self| (range.first.0 == next).then_some(range.last.0.saturating_add(1));
+        ranges.iter().try_fold(0, behind) == Some(BUCKETS)
+    }
+
     /// Its buckets, in order.
     pub fn buckets(self) -> impl Iterator<Item = Bucket> {
         (self.first.0..=self.last.0).map(Bucket)
@@ -286,6 +294,17 @@ mod tests {
 
     fn range(first: u16, last: u16) -> BucketRange {
         BucketRange { first: Bucket(first), last: Bucket(last) }
+    }
+
+    #[test]
+    fn ranges_have_each_bucket_once_if_none_is_missing_or_twice() {
+        let holds = |ranges: &[(u16, u16)]| {
+            BucketRange::have_each_once(ranges.iter().map(|it| range(it.0, it.1)).collect())
+        };
+        assert!(holds(&[(100, 16_383), (0, 9), (10, 99)]));
+        assert!(!holds(&[]) && !holds(&[(0, 16_382)]) && !holds(&[(0, 9), (11, 16_383)]));
+        assert!(!holds(&[(0, 10), (10, 16_383)]) && !holds(&[(0, 16_383), (0, 16_383)]));
+        assert!(!holds(&[(0, 9), (0, 9), (20, 16_383)]), "as many, but not the same");
     }
 
     fn owned_by(group: u32) -> Owner {

@@ -11,7 +11,6 @@
 use crate::actors::router::{Mode, Router, Target};
 use crate::ids::{GroupId, NodeId};
 use crate::kv::{Command, Reply};
-use crate::limits::BUCKETS;
 use crate::net::message::{AdminResponse, Ask, Hold, Outcome, Work};
 use crate::shard::BucketRange;
 
@@ -52,11 +51,11 @@ async fn moment(
     });
     let named = ask(router, named).await;
     let were_held = if are_several { hold(0).await? } else { Vec::new() };
-    let (mut ahead, mut buckets) = (Vec::new(), 0);
+    let (mut ahead, mut buckets) = (Vec::new(), Vec::new());
     for ((group, _), reply) in nodes.iter().zip(named?) {
         let said = reply.decode::<(Vec<BucketRange>, i64)>();
         let (owned, millis) = said.map_err(|error| format!("{group}: {error}"))?;
-        buckets += owned.iter().map(|range| range.last.0 - range.first.0 + 1).sum::<u16>();
+        buckets.extend(owned);
         ahead.push((*group, millis));
     }
     if were_held.iter().any(|reply| *reply != Reply::Integer(1)) {
@@ -65,7 +64,7 @@ async fn moment(
                 .into(),
         );
     }
-    if buckets != BUCKETS {
+    if !BucketRange::have_each_once(buckets) {
         return Err(
             "buckets are on their way between groups: try again when `eraftctl moves` shows none"
                 .into(),

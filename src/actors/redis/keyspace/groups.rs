@@ -6,7 +6,6 @@ use crate::actors::router::{Mode, Target, trouble_reply};
 use crate::ids::GroupId;
 use crate::kv::parse::Split;
 use crate::kv::{Command, Reply, ReplyError};
-use crate::limits;
 use crate::net::message::{Ask, Outcome, Work};
 use crate::shard::{BucketRange, Table};
 use std::time::{Duration, Instant};
@@ -102,7 +101,7 @@ pub(in crate::actors::redis) async fn sizes(
             served.extend(ranges);
             sizes.push(counts);
         }
-        if has_each_once(served) {
+        if BucketRange::have_each_once(served) {
             return Ok(groups.into_iter().zip(sizes).collect());
         }
         if began.elapsed() > MOVE_PATIENCE {
@@ -110,14 +109,6 @@ pub(in crate::actors::redis) async fn sizes(
         }
         tokio::time::sleep(MOVE_PAUSE).await;
     }
-}
-
-fn has_each_once(mut ranges: Vec<BucketRange>) -> bool {
-    ranges.sort_unstable();
-    let behind = |next, range: &BucketRange| {
-        (range.first.0 == next).then_some(range.last.0.saturating_add(1))
-    };
-    ranges.iter().try_fold(0, behind) == Some(limits::BUCKETS)
 }
 
 /// The same, whichever buckets the groups serve.
@@ -134,21 +125,4 @@ pub(super) async fn sizes_at_once(caller: &Caller) -> Result<Vec<(GroupId, Vec<u
         reply => vec![count(&reply)],
     });
     Ok(groups.into_iter().zip(sizes).collect())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::ids::Bucket;
-
-    #[test]
-    fn a_count_holds_if_no_bucket_is_missing_or_twice() {
-        let holds = |ranges: &[(u16, u16)]| {
-            let range = |&(first, last)| BucketRange { first: Bucket(first), last: Bucket(last) };
-            has_each_once(ranges.iter().map(range).collect())
-        };
-        assert!(holds(&[(100, 16_383), (0, 9), (10, 99)]));
-        assert!(!holds(&[]) && !holds(&[(0, 16_382)]) && !holds(&[(0, 9), (11, 16_383)]));
-        assert!(!holds(&[(0, 10), (10, 16_383)]) && !holds(&[(0, 16_383), (0, 16_383)]));
-    }
 }
