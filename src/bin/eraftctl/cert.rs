@@ -4,6 +4,7 @@ use crate::answer::{Answer, Trouble, print, print_json, say};
 use crate::args::{Cert, Check, Issue};
 use eraft::net::tls::{CA_CERTIFICATE, CA_KEY, Credentials, Role, create_ca, issue};
 use serde_json::json;
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -12,6 +13,7 @@ pub(crate) fn run(cert: &Cert, certs: Option<&Path>, as_json: bool) -> Result<An
     let made = match cert {
         Cert::Init { folder } => {
             let folder = place(folder.as_deref(), certs)?;
+            tell_of_kept(&folder.join(CA_CERTIFICATE), &folder.join(CA_KEY));
             create_ca(&folder).map_err(|error| Trouble::new(error.to_string()))?;
             [folder.join(CA_CERTIFICATE), folder.join(CA_KEY)]
         }
@@ -20,9 +22,19 @@ pub(crate) fn run(cert: &Cert, certs: Option<&Path>, as_json: bool) -> Result<An
             let folder = place(asked.folder.as_deref(), certs)?;
             let out = asked.out.clone().unwrap_or_else(|| folder.clone());
             let role = role(asked);
-            issue(&folder, role, &out).map_err(|error| Trouble::new(error.to_string()))?;
             let stem = role.file_stem();
-            [out.join(format!("{stem}.pem")), out.join(format!("{stem}-key.pem"))]
+            let made = [out.join(format!("{stem}.pem")), out.join(format!("{stem}-key.pem"))];
+            tell_of_kept(&made[0], &made[1]);
+            issue(&folder, role, &out).map_err(|error| Trouble::new(error.to_string()))?;
+            let [own, beside] = [&folder, &out]
+                .map(|it| fs::read_to_string(it.join(CA_CERTIFICATE)).unwrap_or_default());
+            if !beside.contains(own.trim()) {
+                say(&format!(
+                    "the {CA_CERTIFICATE} in {} stays as it was, and differs from the one that has signed",
+                    out.display()
+                ));
+            }
+            made
         }
     };
     let names = made.map(|path| path.display().to_string());
@@ -32,6 +44,16 @@ pub(crate) fn run(cert: &Cert, certs: Option<&Path>, as_json: bool) -> Result<An
         print(format!("made {} and {}", names[0], names[1]))?;
     }
     Ok(Answer::Yes)
+}
+
+/// Whoever replaces a key that has leaked must not take the old one for new.
+fn tell_of_kept(certificate: &Path, key: &Path) {
+    if key.exists() && !certificate.exists() {
+        say(&format!(
+            "{} is there already, and is used again; for a new key, remove it and the certificate",
+            key.display()
+        ));
+    }
 }
 
 fn check(asked: &Check, as_json: bool) -> Result<Answer, Trouble> {

@@ -33,7 +33,7 @@ const ISSUED_YEARS: u32 = 20;
 pub enum IssueError {
     /// There is such a file already.
     #[error(
-        "{0} exists already; it is never overwritten: remove it first if it is really not needed"
+        "{0} exists already; it is never overwritten: remove it first if it is really not needed, and its key too if that is to be new"
     )]
     Exists(PathBuf),
     /// A file cannot be read or written.
