@@ -35,6 +35,14 @@ groups:
           summary: "{{ $value }} groups have a replica on a node that is dead or cut off."
           description: "`eraftctl status` names the node."
 
+      - alert: EraftReplicaFailed
+        expr: eraft_replicas_failed > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value }} replicas on {{ $labels.instance }} have failed."
+          description: "The node's log says why; a restart may help."
+
       - alert: EraftNoSpare
         expr: >-
           count by (job) (max by (job, group) (eraft_raft_replica_needed) == 1

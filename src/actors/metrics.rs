@@ -240,6 +240,11 @@ pub fn cluster(table: &Table, is_lost: impl Fn(NodeId) -> bool) {
     gauge!(WEAK).set(as_f64(weak.count() as u64));
 }
 
+/// How many replicas here are given up.
+pub(crate) fn given_up(count: usize) {
+    gauge!(GIVEN_UP).set(as_f64(count as u64));
+}
+
 /// How many groups the newest table has.
 pub fn groups(count: usize) {
     gauge!(GROUPS).set(as_f64(count as u64));

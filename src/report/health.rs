@@ -146,7 +146,8 @@ impl<'a> Health<'a> {
         });
         let weak = groups.filter(|(_, group)| group.leader().is_some()).flat_map(|(id, group)| {
             // A node that does not answer is named once, not with each of its groups.
-            let there = group.wished.iter().filter(|node| self.nodes.contains_key(node));
+            let wanted = if self.table.is_some() { group.wished } else { group.voters() };
+            let there = wanted.iter().filter(|node| self.nodes.contains_key(node));
             there.filter_map(|node| {
                 let why = self.weakness(group, *node)?;
                 let node = Some(node.0);

@@ -38,8 +38,8 @@ use crate::ids::{Era, Generation, GroupId, Incarnation, Index, NodeId, ReadyNumb
 use crate::limits;
 use crate::net::message::{Refusal, Unit};
 use crate::raft::{
-    Decree, DecreeError, Membership, Message, MessageBody, Raft, ReadContext, Ready, Role, Status,
-    StepError,
+    Decree, DecreeError, Membership, Message, MessageBody, PeerStatus, ProgressState, Raft,
+    ReadContext, Ready, Role, Status, StepError,
 };
 use crate::time::{MonoMillis, UnixMillis};
 use std::collections::{BTreeMap, VecDeque};
@@ -316,6 +316,12 @@ impl Driver {
                 self.care_at = now.mono;
             }
             Event::Arrived { node, disk } => {
+                // A member that knows no leader may have failed on a node that lives: in sleep nobody finds out.
+                let is_trusted =
+                    |peer: &PeerStatus| peer.id == node && peer.state == ProgressState::Replicate;
+                if self.raft.is_quiet() && self.raft.status().peers.iter().any(is_trusted) {
+                    self.raft.wake();
+                }
                 self.caretaker.arrived(node, disk, now.mono);
                 self.care_at = now.mono;
             }

@@ -104,6 +104,7 @@ table! {
     GROUPS = "eraft_config_groups", Gauge, Count, "", "Groups in that table, the config group among them.";
     REPLICAS = "eraft_config_replicas", Gauge, Count, "group", "Replicas that the group should have. Every node tells it of every group, so it is there when all of them are dead.";
     WEAK = "eraft_groups_below_strength", Gauge, Count, "", "Groups that should have a replica on a node which this one takes for dead.";
+    GIVEN_UP = "eraft_replicas_failed", Gauge, Count, "", "Replicas here that are given up until the node restarts.";
     LEVEL = "eraft_config_feature_level", Gauge, Count, "", "The feature level in force.";
     PROGRAM = "eraft_build_info", Gauge, Count, "node, version, level", "Always 1: this node's id, the version of its program, and the newest feature level that it knows.";
 }

@@ -20,8 +20,8 @@ use crate::codec;
 use crate::ids::{GroupId, Incarnation, NodeId, TableVersion};
 use crate::kv::{Command, Reply};
 use crate::net::message::{
-    AdminRequest, AdminResponse, Ask, DISMISSED, GroupStatus, NodeStatus, Outcome, TableAnswer,
-    Work,
+    AdminRequest, AdminResponse, Ask, Comparison, DISMISSED, GroupStatus, NodeStatus, Outcome,
+    TableAnswer, Work,
 };
 use crate::net::quic::{Requester, Responder};
 use crate::shard::{Author, ConfigQuery, ConfigReply, ConfigRequest, Table};
@@ -89,6 +89,11 @@ impl Admin {
             AdminRequest::Transfer { group, to } => self.transfer(group, to),
             AdminRequest::Panic { group } => self.panic(group),
             AdminRequest::Shift { seconds } => self.shift(seconds),
+            AdminRequest::Compared { group, .. }
+                if self.shared.replica(group).is_some_and(|it| it.board.failed.load(Relaxed)) =>
+            {
+                AdminResponse::Compared(Comparison::Failed("its replica has failed".into()))
+            }
             AdminRequest::Compared { group: GroupId::CONFIG, .. } => {
                 AdminResponse::Compared(self.shared.comparisons.of_table())
             }

@@ -1,6 +1,7 @@
 //! Measures the node as a whole, every few seconds.
 
 use super::past::{Past, Reading, STEP};
+use crate::actors::board::Board;
 use crate::actors::shared::Shared;
 use crate::actors::{metrics, process};
 use crate::net::message::{Sample, Vitals};
@@ -64,6 +65,12 @@ impl Meter {
             let health = self.shared.health();
             metrics::cluster(routing.table(), |node| health.is_lost(node));
         }
+        let is_given_up = |board: &&Arc<Board>| {
+            board.failed.load(Relaxed)
+                && !board.forgotten.load(Relaxed)
+                && !board.left_behind.load(Relaxed)
+        };
+        metrics::given_up(self.shared.boards().values().filter(is_given_up).count());
         metrics::clock_ahead(self.shared.clock_ahead());
         self.page.render()
     }

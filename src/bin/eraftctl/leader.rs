@@ -37,8 +37,14 @@ pub(crate) async fn transfer(reach: &Reach, group: GroupId, to: NodeId) -> Resul
             }
         }
         let target = answered(&said, to)?.1;
-        if !target.groups.iter().any(|one| one.group == group) {
+        let Some(own) = target.groups.iter().find(|one| one.group == group) else {
             return Err(Trouble::new(format!("node {} has no replica of group {}", to.0, group.0)));
+        };
+        if own.role == "failed" {
+            return Err(Trouble::new(format!(
+                "the replica on node {} has failed; its log says why",
+                to.0
+            )));
         }
         let leader = leader(&said, group);
         if leader.as_ref().is_some_and(|(node, _)| *node == to) {

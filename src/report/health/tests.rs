@@ -205,3 +205,14 @@ fn a_removed_node_that_alone_answers_advises_no_recovery() {
     status(&mut said, 3).troubles.push(DISMISSED.into());
     assert_eq!(problems(&said), [format!("node 3: {DISMISSED}")]);
 }
+
+#[test]
+fn a_failed_replica_is_told_also_without_a_table() {
+    let mut said = whole();
+    status(&mut said, 3).groups[1].role = "failed".into();
+    let shown = lines(&Health::new(None, &said).problems());
+    assert!(
+        shown.len() == 1 && shown[0].starts_with("group 1, node 3: its replica has failed"),
+        "{shown:?}"
+    );
+}

@@ -77,6 +77,10 @@ fn a_leader_that_has_slept_hears_who_is_there_before_it_lets_a_voter_go() {
     bench.handle(Event::Health { health, spread_ticks: 1 });
     (0..100).for_each(|_| tick(&mut bench));
     assert!(bench.driver.status().quiet);
+    bench.handle(Event::Arrived { node: FRIEND, disk: bench.disk });
+    assert!(!bench.driver.status().quiet, "a member knows no leader");
+    (0..100).for_each(|_| tick(&mut bench));
+    assert!(bench.driver.status().quiet);
     let last = bench.driver.status().last;
     bench.friend = false;
     bench.handle(Event::Wish(Wish { table: TableStamp::default(), replicas: vec![ME, FRIEND] }));
