@@ -140,7 +140,7 @@ fn one_import_follows_a_redis_at_a_time_and_notices_a_flush() {
     let (cluster, mut theirs) = (Cluster::start_plain(gate::half()), client(&redis.address));
     let (mut killed, _) = follow(&cluster, &redis);
     killed.kill().and_then(|()| killed.wait()).expect("it ends");
-    let (import, _) = follow(&cluster, &redis);
+    let (mut import, _) = follow(&cluster, &redis);
     let second = cluster.ctl(&["import", "--once", &format!("redis://{}", redis.address)]);
     assert!(
         !second.status.success() && text(&second).contains("end that one first"),
@@ -150,7 +150,8 @@ fn one_import_follows_a_redis_at_a_time_and_notices_a_flush() {
 
     theirs.line("INCR counter");
     until("it has come", || (cluster.client(1).line("GET counter").text() == "1").then_some(()));
-    cluster.client(1).line("FLUSHALL");
+    assert!(cluster.client(1).line("FLUSHALL").is_ok());
+    until("it ends", || import.try_wait().expect("it was started"));
     let output = import.wait_with_output().expect("it ends");
     assert!(!output.status.success() && text(&output).contains("flushed"), "{}", text(&output));
 }

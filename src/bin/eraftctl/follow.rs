@@ -109,7 +109,7 @@ pub(crate) async fn run(
     let choice = Choice { replaces, buckets: None, lapses: (!once).then(|| lapses.clone()) };
     let claim = Claim::take(&client, &received.began().0).await;
     let claim = claim.inspect_err(|_| received.is_over.store(true, Relaxed))?;
-    let loaded = load_opened(reach, dump, choice, &mut counts).await;
+    let loaded = claim.during(load_opened(reach, dump, choice, &mut counts)).await;
     if loaded.is_err() || once {
         received.is_over.store(true, Relaxed);
         let loaded = claim.end_after(loaded).await;
@@ -141,7 +141,7 @@ pub(crate) async fn run(
         missed: 0,
         is_cut_off: false,
     };
-    let mut done = following.follow(address, &mut receiving, &claim).await;
+    let mut done = claim.during(following.follow(address, &mut receiving)).await;
     received.is_over.store(true, Relaxed);
     if done.is_ok() {
         done = following.copy_lapsed(address).await;
@@ -229,7 +229,6 @@ impl Following {
         &mut self,
         address: &Address,
         receiving: &mut JoinHandle<Result<(), Trouble>>,
-        claim: &Claim,
     ) -> Result<(), Trouble> {
         let heard = |kind| {
             signal(kind).map_err(|error| Trouble::new(format!("cannot hear signals: {error}")))
@@ -239,7 +238,6 @@ impl Following {
         let (mut comparing, mut is_compared, mut until) = (None, false, None);
         let mut told = Instant::now();
         loop {
-            claim.check()?;
             let count = self.step().await?;
             if until.is_some_and(|until| self.done() >= until) {
                 return Ok(());

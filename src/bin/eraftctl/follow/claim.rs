@@ -7,7 +7,7 @@ use eraft::client::{Client, ClientError};
 use eraft::kv::{Command, Condition, Deadline, Expiry, Reply};
 use std::time::Duration;
 use tokio::task::JoinHandle;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 /// The key is changed so often.
 const BEAT: Duration = Duration::from_secs(1);
@@ -39,9 +39,12 @@ impl Key {
         self.client.execute(Command::Set { key, value, condition, expiry, get: true }).await
     }
 
-    async fn is_still_own(&self, beat: u64) -> Result<bool, ClientError> {
-        let before = self.set(beat, Condition::IfPresent).await?;
-        Ok(matches!(before, Reply::Bulk(value) if value.starts_with(self.owner.as_bytes())))
+    async fn get(&self) -> Result<Reply, Trouble> {
+        self.client.execute(Command::Get { key: self.name.clone() }).await.map_err(unanswered)
+    }
+
+    fn is_own(&self, value: &Reply) -> bool {
+        matches!(value, Reply::Bulk(value) if value.starts_with(self.owner.as_bytes()))
     }
 }
 
@@ -55,8 +58,7 @@ impl Claim {
         if other != Reply::Nil {
             say("another import of this Redis has run here; looking whether it still does");
             sleep(STILL).await;
-            let now = key.set(0, Condition::IfAbsent).await.map_err(unanswered)?;
-            if now != other && now != Reply::Nil {
+            if key.get().await? != other {
                 return Err(Trouble::new(
                     "another import follows this Redis into this cluster, and both would carry out every write: end \
                      that one first",
@@ -68,7 +70,11 @@ impl Claim {
         let beating = tokio::spawn(async move {
             for beat in 1.. {
                 sleep(BEAT).await;
-                if matches!(own.is_still_own(beat).await, Ok(false)) {
+                if own
+                    .set(beat, Condition::IfPresent)
+                    .await
+                    .is_ok_and(|before| !own.is_own(&before))
+                {
                     break;
                 }
             }
@@ -76,25 +82,39 @@ impl Claim {
         Ok(Self { key, beating })
     }
 
-    /// Fails if it is known to be lost.
-    pub(super) fn check(&self) -> Result<(), Trouble> {
-        if self.beating.is_finished() { Err(lost()) } else { Ok(()) }
+    /// Does this, unless the claim is lost before its end.
+    pub(super) async fn during<T>(
+        &self,
+        work: impl Future<Output = Result<T, Trouble>>,
+    ) -> Result<T, Trouble> {
+        let lost = async {
+            while !self.beating.is_finished() {
+                sleep(BEAT / 4).await;
+            }
+            lost()
+        };
+        tokio::select! {
+            done = work => done,
+            trouble = lost => Err(trouble),
+        }
     }
 
     /// Removes the key. What was done has failed unless that was this import's all the time.
     pub(super) async fn end_after<T>(self, done: Result<T, Trouble>) -> Result<T, Trouble> {
-        let ended = self.end().await;
-        done.and_then(|done| ended.map(|()| done))
-    }
-
-    async fn end(self) -> Result<(), Trouble> {
-        self.check()?;
+        let is_lost = self.beating.is_finished();
         self.beating.abort();
-        if !self.key.is_still_own(0).await.map_err(unanswered)? {
-            return Err(lost());
+        let is_own =
+            async { Ok::<_, Trouble>(!is_lost && self.key.is_own(&self.key.get().await?)) };
+        // After a failure the cluster may be gone.
+        let is_own = match &done {
+            Ok(_) => is_own.await?,
+            Err(_) => matches!(timeout(STILL, is_own).await, Ok(Ok(true))),
+        };
+        if is_own {
+            let removal = self.key.client.execute(Command::Del { keys: vec![self.key.name] });
+            let _ = timeout(STILL, removal).await;
         }
-        let removal = Command::Del { keys: vec![self.key.name] };
-        self.key.client.execute(removal).await.map(drop).map_err(unanswered)
+        done.and_then(|done| if is_own { Ok(done) } else { Err(lost()) })
     }
 }
 
@@ -105,5 +125,5 @@ fn lost() -> Trouble {
 }
 
 fn unanswered(error: ClientError) -> Trouble {
-    Trouble::new(format!("cannot write to the cluster: {error}"))
+    Trouble::new(format!("cannot claim the import: {error}"))
 }
