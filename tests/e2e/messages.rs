@@ -107,19 +107,22 @@ fn a_node_that_was_restarted_misses_no_listener_at_the_others() {
     let mut cluster = Cluster::start();
     let mut listeners = [1, 2].map(|node| cluster.client(node));
     listeners.iter_mut().for_each(|client| drop(client.line("SUBSCRIBE news")));
-    cluster.kill(3);
-    cluster.revive(3);
-    let address = cluster.plain(3);
-    let first_answer = |line| {
-        let answer = || Some(Client::connect(&address).ok()?.line(line));
-        talk::until("it answers", || answer().filter(|reply| !reply.is_error()))
-    };
-    std::thread::scope(|scope| {
-        scope.spawn(|| first_answer("PUBLISH news first"));
-        assert_eq!(first_answer("PUBSUB NUMSUB news").items()[1], Reply::Integer(2));
-    });
-    for client in &mut listeners {
-        assert!(is(&next(client), &["message", "news", "first"]));
+    // Its peers often connect in the same moment.
+    for _ in 0..5 {
+        cluster.kill(3);
+        cluster.revive(3);
+        let address = cluster.plain(3);
+        let first_answer = |line| {
+            let answer = || Some(Client::connect(&address).ok()?.line(line));
+            talk::until("it answers", || answer().filter(|reply| !reply.is_error()))
+        };
+        std::thread::scope(|scope| {
+            scope.spawn(|| first_answer("PUBLISH news first"));
+            assert_eq!(first_answer("PUBSUB NUMSUB news").items()[1], Reply::Integer(2));
+        });
+        for client in &mut listeners {
+            assert!(is(&next(client), &["message", "news", "first"]));
+        }
     }
 }
 

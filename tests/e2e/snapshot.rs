@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
+use crate::chance::Chance;
 use crate::cluster::Cluster;
 use crate::gate;
 use crate::metrics::samples;
@@ -128,17 +129,23 @@ fn no_copy_stays_out_of_date_while_a_replica_waits_for_its_turn() {
 
 #[test]
 fn a_new_replica_of_a_busy_group_votes_only_when_it_has_its_snapshot() {
-    let cluster = Cluster::start_with(gate::half(), &["--snapshot-rate", "1"]);
+    // Without thrift some entries are nearly always on their way to it.
+    let cluster = Cluster::start_with(gate::half(), &["--snapshot-rate", "1", "--thrift", "0"]);
     ctl(&cluster, &["--timeout", "60", "replica", "remove", "1", "3", "--wait"]);
     // Of group 1: three seconds of a snapshot, and far less than the log keeps.
     let mut client = cluster.client(1);
-    (0..48)
-        .for_each(|n| assert!(client.command(&["SET", &format!("{{b}}{n}"), &value(n)]).is_ok()));
+    let mut chance = Chance::new(1, 1);
+    for n in 0..48 {
+        let unpackable = String::from_iter(
+            (0..VALUE_BYTES / 8).map(|_| format!("{:08x}", chance.below(1 << 32))),
+        );
+        assert!(client.command(&["SET", &format!("{{b}}{n}"), &unpackable]).is_ok());
+    }
     let installed = || total(&cluster, 3, "eraft_snapshots_installed_total");
     let (stop, before) = (Stop::new(), installed());
     std::thread::scope(|scope| {
         let _ended = stop.at_end();
-        for _ in 0..4 {
+        for _ in 0..16 {
             let (stop, mut client) = (&stop, cluster.client(1));
             scope.spawn(move || {
                 while !stop.told() {

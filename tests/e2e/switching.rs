@@ -149,7 +149,9 @@ fn one_import_follows_a_redis_at_a_time_and_notices_a_flush() {
     );
 
     theirs.line("INCR counter");
-    until("it has come", || (cluster.client(1).line("GET counter").text() == "1").then_some(()));
+    until("it has come", || {
+        (cluster.client(1).line("EXISTS counter") == Reply::Integer(1)).then_some(())
+    });
     assert!(cluster.client(1).line("FLUSHALL").is_ok());
     until("it ends", || import.try_wait().expect("it was started"));
     let output = import.wait_with_output().expect("it ends");

@@ -35,7 +35,7 @@ const COMMAND_CHAPTERS: [(&str, &str); 16] = [
 
 /// The chapters of `docs/metrics.md`, with how the names in them begin; the last takes the rest.
 const METRIC_CHAPTERS: [(&str, &[&str]); 8] = [
-    ("Groups", &["raft_", "actor_", "keys", "data_", "sessions", "verify_"]),
+    ("Groups", &["raft_", "actor_", "replicas_", "keys", "data_", "sessions", "verify_"]),
     ("Snapshots", &["snapshot"]),
     ("Moves of buckets", &["move"]),
     ("Clients", &["connections", "protocol_", "command_", "proxy_", "lease_"]),
