@@ -157,6 +157,7 @@ fn a_new_replica_of_a_busy_group_votes_only_when_it_has_its_snapshot() {
         eventually("it votes", || cluster.status().group(1).voters.contains(&3));
         assert!(installed() > before, "{}", cluster.node_logs());
     });
+    assert_eq!(client.line("EXISTS {b}").text(), "1", "the group was not busy");
 }
 
 /// Whether a group's replicas on the other nodes have all let go of what came after this index.

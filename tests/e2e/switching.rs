@@ -10,12 +10,12 @@ use nix::sys::signal::Signal;
 use crate::chance::Chance;
 use crate::cluster::Cluster;
 use crate::dumps::{assert_told, client, fill};
-use crate::outside::{Redis, text};
+use crate::outside::{Redis, finish, text};
 use crate::redis_random::command;
 use crate::reply::Reply;
 use crate::resp::Client;
 use crate::stop::Stop;
-use crate::talk::{says, until};
+use crate::talk::{LIMIT, eventually, says, until};
 use crate::{ctl, gate, process};
 
 /// It waits for no further replicas before it makes a dump.
@@ -140,7 +140,7 @@ fn one_import_follows_a_redis_at_a_time_and_notices_a_flush() {
     let (cluster, mut theirs) = (Cluster::start_plain(gate::half()), client(&redis.address));
     let (mut killed, _) = follow(&cluster, &redis);
     killed.kill().and_then(|()| killed.wait()).expect("it ends");
-    let (mut import, _) = follow(&cluster, &redis);
+    let (import, _) = follow(&cluster, &redis);
     let second = cluster.ctl(&["import", "--once", &format!("redis://{}", redis.address)]);
     assert!(
         !second.status.success() && text(&second).contains("end that one first"),
@@ -149,12 +149,9 @@ fn one_import_follows_a_redis_at_a_time_and_notices_a_flush() {
     );
 
     theirs.line("INCR counter");
-    until("it has come", || {
-        (cluster.client(1).line("EXISTS counter") == Reply::Integer(1)).then_some(())
-    });
+    eventually("it has come", || cluster.client(1).line("EXISTS counter") == Reply::Integer(1));
     assert!(cluster.client(1).line("FLUSHALL").is_ok());
-    until("it ends", || import.try_wait().expect("it was started"));
-    let output = import.wait_with_output().expect("it ends");
+    let output = finish(import, "the import", LIMIT);
     assert!(!output.status.success() && text(&output).contains("flushed"), "{}", text(&output));
 }
 
