@@ -5,7 +5,7 @@
 //! store, by a model that forgets at a crash what was not persisted.
 //!
 //! ```text
-//!  runner ─► run (phases) ─► world ─► happen ─► node ─► cluster::Process (the real things)
+//!  runner ─► run (phases) ─► world ─► happen, turns ─► node ─► cluster::Process (the real things)
 //!                             │         ├─► network (delay, loss, duplicates, partitions, clogs)
 //!  swarm: what this seed      │         ├─► properties: checked at every event
 //!  is like                    │         └─► coverage: what happened
