@@ -1,7 +1,8 @@
 //! Which nodes are not waited for when a message goes round: those that have not answered in time. A plain struct.
 //!
 //! After a hiccup any answer will do. A node that is late again and again, because it is far away or has much to give
-//! out, has to answer a question in time: else its late answers would make everybody wait, over and over.
+//! out, has to answer a question in time: else its late answers would make everybody wait, over and over. One
+//! that has just connected is waited for, whatever was known of it.
 
 use crate::ids::NodeId;
 use crate::time::MonoMillis;

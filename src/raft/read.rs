@@ -192,18 +192,21 @@ impl Raft {
     /// A follower asks for an index.
     pub(super) fn handle_read_index(&mut self, from: NodeId, id: u64) -> Result<(), StepError> {
         let max = self.config.reads_max;
-        let taken = match &mut self.role {
-            RoleState::Leader(leader) => {
-                let peer = leader.peer_mut(from).ok_or(StepError::NotMember(from));
-                peer.map(Progress::heard).map(|()| leader.reads.admit(Reader::There(from, id), max))
+        let (mut is_taken, mut outcome) = (false, Ok(()));
+        if let Some(leader) = self.leader_mut() {
+            match leader.peer_mut(from) {
+                Some(peer) => {
+                    peer.heard();
+                    is_taken = leader.reads.admit(Reader::There(from, id), max);
+                }
+                None => outcome = Err(StepError::NotMember(from)),
             }
-            _ => Ok(false),
-        };
+        }
         // Also an observer that was just removed: its clients wait.
-        if taken != Ok(true) {
+        if !is_taken {
             self.send(from, MessageBody::ReadIndexResponse { id, index: None });
         }
-        taken.map(drop)
+        outcome
     }
 
     /// Answers the peers that wait for an index without a round, if the lease holds at `now`. That time must

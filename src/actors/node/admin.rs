@@ -249,9 +249,8 @@ impl Admin {
                  cluster has taken it back"
                     .into(),
             ),
-            Kinship::Barred => troubles.push(DISMISSED.into()),
-            _ if shared.is_dismissed() => troubles.push(DISMISSED.into()),
-            Kinship::Unknown | Kinship::Peer => {}
+            Kinship::Unknown | Kinship::Peer if !shared.is_dismissed() => {}
+            _ => troubles.push(DISMISSED.into()),
         }
         let ahead = shared.clock_ahead() / 1_000;
         if ahead.abs() >= CLOCK_WRONG_SECONDS {

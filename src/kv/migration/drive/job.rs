@@ -390,8 +390,11 @@ pub(super) fn bytes_of(page: &Page) -> usize {
 }
 
 fn round_of(page: &Page, bytes: usize, begun: Index) -> Round {
-    // One that has got to the changes may have had no room for the first of them.
-    let ends = matches!(page.becomes, Progress::Changes { through, within: None } if through > begun || page.items.is_empty());
+    let ends = match page.becomes {
+        // One that has only got to the changes may have had no room for the first of them.
+        Progress::Changes { through, within: None } => through > begun || page.items.is_empty(),
+        _ => false,
+    };
     Round {
         bytes: if page.becomes.is_catching_up() { bytes as u64 } else { 0 },
         ends,
