@@ -78,6 +78,8 @@ pub(crate) struct Policies {
     pub(crate) changed: Notify,
     /// The bits of `notify-keyspace-events`, which are read for each entry.
     pub(crate) events: AtomicU32,
+    /// Likewise [`Tuning::value_limit`]; 0 for none.
+    value_limit: AtomicU32,
 }
 
 #[derive(Debug, Default)]
@@ -108,6 +110,11 @@ impl Policies {
         self.revision.load(Ordering::Acquire)
     }
 
+    /// See [`Tuning::value_limit`].
+    pub(crate) fn value_limit(&self) -> Option<u32> {
+        Some(self.value_limit.load(Ordering::Relaxed)).filter(|bytes| *bytes > 0)
+    }
+
     /// Takes the settings of a table, unless newer ones are known.
     pub(crate) fn adopt(&self, table: &Table) {
         let mut known = self.known();
@@ -123,6 +130,7 @@ impl Policies {
             policy.came = policy.users.keys().map(came).collect();
             (known.policy, known.settings) = (Arc::new(policy), settings);
             self.events.store(known.policy.tuning.events.bits(), Ordering::Relaxed);
+            self.value_limit.store(known.policy.tuning.value_limit.unwrap_or(0), Ordering::Relaxed);
             self.revision.fetch_add(1, Ordering::Release);
             self.changed.notify_one();
         }

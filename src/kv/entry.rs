@@ -8,6 +8,7 @@
 //!         3 │ length u32 LE │ move record                      a step in the life of a move
 //!         4                                                    the leader's disk is nearly full
 //!         5                                                    another client's commands follow
+//!         6 │ bytes u32 LE                                     the largest value, for this entry
 //! ```
 
 use super::command::Command;
@@ -21,7 +22,7 @@ use serde::de::DeserializeOwned;
 
 /// The version of the entries of a feature level, and of later ones up to the next line. All replicas know that level,
 /// and carry commands out as it says.
-const VERSIONS: [(u8, u32); 21] = [
+const VERSIONS: [(u8, u32); 22] = [
     (2, 1),
     (3, 4),
     (4, 5),
@@ -43,6 +44,7 @@ const VERSIONS: [(u8, u32); 21] = [
     (20, 23),
     (21, 24),
     (22, 25),
+    (23, 26),
 ];
 const NEWEST: u8 = VERSIONS[VERSIONS.len() - 1].0;
 const COMMAND: u8 = 0;
@@ -51,10 +53,13 @@ const TICK: u8 = 2;
 const MOVE: u8 = 3;
 const NO_ROOM: u8 = 4;
 const UNIT: u8 = 5;
+const VALUE_LIMIT: u8 = 6;
 /// The first feature level with [`Record::NoRoom`].
 pub const NO_ROOM_LEVEL: u32 = 18;
 /// The first with [`Record::Unit`].
 pub(super) const UNIT_LEVEL: u32 = 20;
+/// The first with [`Record::ValueLimit`].
+pub const VALUE_LIMIT_LEVEL: u32 = 26;
 
 /// Builds a payload.
 #[derive(Debug)]
@@ -94,6 +99,14 @@ impl EntryBuilder {
     #[must_use]
     pub fn has_no_room(payload: &[u8]) -> bool {
         payload.get(size_of::<u8>() + size_of::<UnixMillis>()) == Some(&NO_ROOM)
+    }
+
+    /// Goes on with [`Record::ValueLimit`], which is not counted.
+    #[must_use]
+    pub fn with_value_limit(mut self, bytes: u32) -> Self {
+        self.bytes.push(VALUE_LIMIT);
+        self.bytes.extend_from_slice(&bytes.to_le_bytes());
+        self
     }
 
     /// The commands that follow were sent together. [`Record::Unit`] is not counted.
@@ -192,6 +205,8 @@ pub enum Record {
     NoRoom,
     /// The commands behind it were not sent together with those before it.
     Unit,
+    /// The commands behind it in this entry may make strings of so many bytes, whatever the group began with.
+    ValueLimit(u32),
 }
 
 impl Record {
@@ -253,6 +268,11 @@ impl<'a> EntryReader<'a> {
             TICK => Ok(Record::Tick),
             NO_ROOM => Ok(Record::NoRoom),
             UNIT => Ok(Record::Unit),
+            VALUE_LIMIT => {
+                let (bytes, rest) = self.rest.split_first_chunk().ok_or(PayloadError::Short)?;
+                self.rest = rest;
+                Ok(Record::ValueLimit(u32::from_le_bytes(*bytes)))
+            }
             MOVE => Ok(Record::Move(Box::new(self.body()?))),
             other => Err(PayloadError::Kind(other)),
         }
@@ -288,7 +308,8 @@ mod tests {
             lowest_unanswered: 2,
             expires: UnixMillis(u64::MAX),
         };
-        let mut builder = EntryBuilder::new(UnixMillis(77)).of_level(UNIT_LEVEL).without_room();
+        let builder = EntryBuilder::new(UnixMillis(77)).of_level(VALUE_LIMIT_LEVEL);
+        let mut builder = builder.without_room().with_value_limit(9);
         builder.begin_unit();
         builder.push(&get, None);
         builder.begin_unit();
@@ -298,6 +319,7 @@ mod tests {
         builder.push_move(&cancel);
         let records = vec![
             Record::NoRoom,
+            Record::ValueLimit(9),
             Record::Command(get, None),
             Record::Unit,
             Record::Command(del, Some(session)),

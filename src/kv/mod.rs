@@ -44,7 +44,9 @@ pub use calls::{Calls, End};
 pub use command::{
     Command, Condition, Deadline, Describe, ExpireCondition, Expiry, GetExpiry, ScanPage, TtlUnit,
 };
-pub use entry::{EntryBuilder, EntryReader, NO_ROOM_LEVEL, PayloadError, Record};
+pub use entry::{
+    EntryBuilder, EntryReader, NO_ROOM_LEVEL, PayloadError, Record, VALUE_LIMIT_LEVEL,
+};
 pub use eval::{Digest, Eval, Prepared, SCRIPT_BYTES_MAX, ScriptCommand};
 pub use events::{EventClasses, Interest, KeyEvent, Notices};
 pub use hash::{HASH_BITS, key_hash};

@@ -1,12 +1,17 @@
 //! The settings that CONFIG SET changes, with Redis' names, defaults and errors.
 
 use super::{EventClasses, number};
+use crate::limits;
 
 /// The longest value, bytes.
 const VALUE_BYTES_MAX: usize = 1024;
 /// What a log in memory may be asked to keep.
 const LOG_ENTRIES_MAX: i64 = 10_000;
 const INT_MAX: i64 = i32::MAX as i64;
+/// The name of [`Tuning::value_limit`].
+pub const VALUE_LIMIT: &str = "proto-max-bulk-len";
+/// As in Redis.
+const VALUE_LIMIT_MIN: i64 = 1024 * 1024;
 
 /// See the module's first line.
 #[derive(Clone, Debug, PartialEq)]
@@ -33,6 +38,8 @@ pub struct Tuning {
     pub idle_seconds: u64,
     /// What clients in Sentinel mode call the cluster.
     pub master_names: Vec<String>,
+    /// Bytes of the largest value, if they were set.
+    pub value_limit: Option<u32>,
 }
 
 impl Default for Tuning {
@@ -49,6 +56,7 @@ impl Default for Tuning {
             tracked_keys_max: 1_000_000,
             idle_seconds: 0,
             master_names: vec!["mymaster".into()],
+            value_limit: None,
         }
     }
 }
@@ -59,6 +67,8 @@ impl Tuning {
     pub fn shown(&self) -> Vec<(&'static str, String)> {
         let percentiles: Vec<_> = self.percentiles.iter().map(f64::to_string).collect();
         let channels = if self.opens_channels { "allchannels" } else { "resetchannels" };
+        let value_bytes =
+            self.value_limit.map_or(limits::VALUE_BYTES_MAX_DEFAULT, |it| it as usize);
         vec![
             ("notify-keyspace-events", self.events.to_string()),
             ("slowlog-log-slower-than", self.slow_micros.to_string()),
@@ -71,6 +81,7 @@ impl Tuning {
             ("tracking-table-max-keys", self.tracked_keys_max.to_string()),
             ("timeout", self.idle_seconds.to_string()),
             ("sentinel-master-names", self.master_names.join(" ")),
+            (VALUE_LIMIT, value_bytes.to_string()),
         ]
     }
 
@@ -101,6 +112,10 @@ impl Tuning {
             "tracking-table-max-keys" => self.tracked_keys_max = between(value, 0, i64::MAX)?,
             "timeout" => self.idle_seconds = between(value, 0, INT_MAX)?,
             "sentinel-master-names" => self.master_names = words.map(str::to_owned).collect(),
+            VALUE_LIMIT => {
+                let most = limits::VALUE_BYTES_MAX as i64;
+                self.value_limit = Some(within(bytes(text)?, VALUE_LIMIT_MIN, most)?);
+            }
             _ => return Err("can't set immutable config".into()),
         }
         Ok(())
@@ -109,8 +124,29 @@ impl Tuning {
 
 fn between<T: TryFrom<i64>>(value: &[u8], least: i64, most: i64) -> Result<T, String> {
     let number = number::integer(value).ok_or("argument couldn't be parsed into an integer")?;
+    within(number, least, most)
+}
+
+fn within<T: TryFrom<i64>>(number: i64, least: i64, most: i64) -> Result<T, String> {
     let fitting = T::try_from(number).ok().filter(|_| (least..=most).contains(&number));
     fitting.ok_or(format!("argument must be between {least} and {most} inclusive"))
+}
+
+/// With the units of Redis' `memtoull`.
+fn bytes(text: &str) -> Result<i64, &'static str> {
+    const WRONG: &str = "argument must be a memory value";
+    let unit = text.trim_start_matches(|letter: char| letter.is_ascii_digit());
+    let number: i64 = text[..text.len() - unit.len()].parse().map_err(|_| WRONG)?;
+    Ok(number.saturating_mul(match &*unit.to_ascii_lowercase() {
+        "" | "b" => 1,
+        "k" => 1_000,
+        "kb" => 1 << 10,
+        "m" => 1_000_000,
+        "mb" => 1 << 20,
+        "g" => 1_000_000_000,
+        "gb" => 1 << 30,
+        _ => return Err(WRONG),
+    }))
 }
 
 fn either(text: &str, yes: &str, no: &str) -> Result<bool, String> {
@@ -135,7 +171,7 @@ mod tests {
         let first = Tuning::default().shown();
         for (name, _) in &first {
             let mut changes = 0;
-            for value in ["7", "no", "allchannels", "xE", "-2", "nan"] {
+            for value in ["7", "no", "allchannels", "xE", "-2", "nan", "2000000"] {
                 let mut tuning = Tuning::default();
                 let is_set = tuning.set(name, value.as_bytes()).is_ok();
                 let changed: Vec<_> =
@@ -144,6 +180,22 @@ mod tests {
                 changes += changed.len();
             }
             assert!(changes > 0, "{name}");
+        }
+    }
+
+    #[test]
+    fn the_limit_of_values_takes_units() {
+        let limit = |text: &str| {
+            let mut tuning = Tuning::default();
+            tuning.set(VALUE_LIMIT, text.as_bytes()).map(|()| tuning.value_limit)
+        };
+        assert_eq!(limit("64MB"), Ok(Some(64 << 20)));
+        assert_eq!(limit("2m"), Ok(Some(2_000_000)));
+        for text in ["512mb", "1m", "9223372036854775807gb"] {
+            assert!(limit(text).unwrap_err().contains("between 1048576 and 67108864"), "{text}");
+        }
+        for text in ["", "mb", "-9mb", "9 mb", "9mib", "1.5gb"] {
+            assert!(limit(text).unwrap_err().contains("a memory value"), "{text}");
         }
     }
 }

@@ -11,6 +11,12 @@ use super::types::{
 use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
+/// What is kept in the order of its bytes has no more of them. An inner node of a tree may hold two such names, and
+/// has to fit into an entry when it moves.
+const NAME_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// From this feature level on, at which clients can send more.
+const NAMES_LEVEL: u32 = 26;
+
 /// See the module's first lines.
 #[derive(Clone, Debug)]
 pub struct Words {
@@ -37,10 +43,23 @@ impl Words {
     /// # Errors
     /// What the client did wrong.
     pub(in crate::kv) fn check(&self, level: u32) -> Result<(), ReplyError> {
+        let is_long = |word: &Bytes| word.len() > NAME_BYTES_MAX;
+        if self.words.iter().any(is_long) && level >= NAMES_LEVEL && self.adds_names() {
+            return Err(ReplyError::err("a member, group or consumer has 16 MiB at most"));
+        }
         let run = self.spec.run.expect("it has been looked up for that");
         match run(&mut NoKeys { level }, &self.words) {
             Err(Fault::Refused(error)) => Err(error),
             _ => Ok(()),
+        }
+    }
+
+    /// Members of sets count too: sorted sets are made of them.
+    fn adds_names(&self) -> bool {
+        match self.spec.group {
+            "set" | "sorted-set" | "geo" => self.spec.is(flag::DENYOOM),
+            "stream" => self.is_write() && self.spec.name != "xadd",
+            _ => false,
         }
     }
 
@@ -88,13 +107,16 @@ impl Words {
         self.spec.is(flag::WRITE)
     }
 
-    /// The read that answers the same, if there is one: SORT and GEORADIUS have one while they store nothing.
+    /// The read that answers the same, if there is one: SORT, GEORADIUS and BITFIELD have one while they store
+    /// nothing.
     #[must_use]
     pub fn as_read(&self) -> Option<Self> {
         if !self.is_write() {
             return Some(self.clone());
         }
+        let only_gets = || self.words[2..].chunks(3).all(|it| it[0].eq_ignore_ascii_case(b"GET"));
         let name = match self.spec.name {
+            "bitfield" if only_gets() => "bitfield_ro",
             "sort" => "sort_ro",
             "georadius" => "georadius_ro",
             "georadiusbymember" => "georadiusbymember_ro",

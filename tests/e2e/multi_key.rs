@@ -62,6 +62,24 @@ fn transactions_of_a_pipeline_share_their_commits() {
     assert!(entries < 20, "{entries} entries");
 }
 
+#[test]
+fn what_could_store_and_does_not_needs_no_entry() {
+    let cluster = Cluster::start_plain(gate::half());
+    let mut client = cluster.client(1);
+    let commits = || cluster.status().data_groups().map(Group::commit).sum::<u64>();
+    for line in ["RPUSH list 2 1", "GEOADD places 1 1 here", "SET bits a"] {
+        assert!(!client.line(line).is_error(), "{line}");
+    }
+    let before = commits();
+    for _ in 0..50 {
+        assert_eq!(client.line("SORT list").items()[0].text(), "1");
+        assert_eq!(client.line("GEORADIUS places 1 1 1 km").items()[0].text(), "here");
+        assert_eq!(client.line("BITFIELD bits GET u8 0").items(), [Reply::Integer(97)]);
+    }
+    let entries = commits() - before;
+    assert!(entries < 20, "{entries} entries");
+}
+
 /// Together they have more parts than a group keeps replies for one session.
 #[test]
 fn several_clients_write_many_keys_through_any_node() {

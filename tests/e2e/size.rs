@@ -3,8 +3,10 @@
 use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
+use crate::newcomer::ran;
 use crate::nodes::NODES;
 use crate::reply::Reply;
+use crate::talk::says;
 
 const LIMIT: usize = 8 * 1024 * 1024;
 
@@ -53,6 +55,36 @@ fn a_larger_value_is_refused_at_its_header() {
     assert!(client.closed(), "the connection is closed behind it");
     assert!(begun.elapsed() < Duration::from_secs(1), "it took {:?}", begun.elapsed());
     assert_eq!(cluster.client(1).command(&["EXISTS", "size:big"]), Reply::Integer(0));
+}
+
+#[test]
+fn the_limit_is_raised_while_the_cluster_runs() {
+    const MOST: usize = 8 * LIMIT;
+    let mut cluster = Cluster::start();
+    let mut client = cluster.client(1);
+    says(&mut client, "SETBIT bits 400000000 1", "exceeds maximum allowed size");
+    says(&mut client, "CONFIG SET proto-max-bulk-len 512mb", "between 1048576 and 67108864");
+    says(&mut client, "CONFIG SET proto-max-bulk-len 64mb", "OK");
+    assert_eq!(client.line("SETBIT bits 400000000 1"), Reply::Integer(0));
+    let value: Vec<u8> = (0..MOST).map(|i| (i % 251) as u8).collect();
+    let reply = cluster.client(2).try_command(&[b"SET", b"largest", &value]).expect("a reply");
+    assert!(reply.is_ok(), "{reply}");
+
+    cluster.kill_all();
+    cluster.start_again();
+    cluster.wait_until_whole(Duration::from_secs(60));
+    let mut client = cluster.client(3);
+    assert_eq!(client.line("SETBIT bits 500000000 1"), Reply::Integer(0));
+    says(&mut client, "APPEND largest x", "exceeds maximum allowed size");
+    // What is there outlasts a lower limit, and a move.
+    says(&mut client, "CONFIG SET proto-max-bulk-len 8mb", "OK");
+    says(&mut client, "SETBIT other 400000000 1", "exceeds maximum allowed size");
+    for words in [["leave", "1"], ["join", "1"], ["leave", "2"]] {
+        ran(&cluster, &[&words[..], &["--wait", "--timeout", "120"]].concat());
+    }
+    assert!(client.line("GET largest") == Reply::Bulk(value), "another value");
+    assert_eq!(client.line("BITCOUNT bits"), Reply::Integer(2));
+    ran(&cluster, &["verify"]);
 }
 
 #[test]

@@ -38,8 +38,8 @@ use crate::ids::{Era, Generation, GroupId, Incarnation, Index, NodeId, ReadyNumb
 use crate::limits;
 use crate::net::message::{Refusal, Unit};
 use crate::raft::{
-    Decree, DecreeError, Membership, Message, MessageBody, PeerStatus, ProgressState, Raft,
-    ReadContext, Ready, Role, Status, StepError,
+    Decree, DecreeError, Membership, Message, MessageBody, Raft, ReadContext, Ready, Role, Status,
+    StepError,
 };
 use crate::time::{MonoMillis, UnixMillis};
 use std::collections::{BTreeMap, VecDeque};
@@ -98,6 +98,8 @@ pub struct Driver {
     disk: Fullness,
     /// The cluster's feature level.
     level: u32,
+    /// See [`Driver::set_value_limit`].
+    value_limit: Option<u32>,
     stopping: bool,
     /// Whether the lead is on its way to another replica.
     passing: Passing,
@@ -178,6 +180,7 @@ impl Driver {
             held: None,
             disk: Fullness::Roomy,
             level: 0,
+            value_limit: None,
             stopping: false,
             passing: Passing::No,
             given: None,
@@ -221,6 +224,11 @@ impl Driver {
     /// The cluster's feature level, by which entries are written.
     pub fn set_level(&mut self, level: u32) {
         self.level = level;
+    }
+
+    /// Bytes of the largest value, if another limit was set than the group began with.
+    pub fn set_value_limit(&mut self, bytes: Option<u32>) {
+        self.value_limit = bytes;
     }
 
     /// The life of this driver: completions of another are dropped.
@@ -315,16 +323,7 @@ impl Driver {
                 self.caretaker.wishes(wish);
                 self.care_at = now.mono;
             }
-            Event::Arrived { node, disk } => {
-                // A member that knows no leader may have failed on a node that lives: in sleep nobody finds out.
-                let is_trusted =
-                    |peer: &PeerStatus| peer.id == node && peer.state == ProgressState::Replicate;
-                if self.raft.is_quiet() && self.raft.status().peers.iter().any(is_trusted) {
-                    self.raft.wake();
-                }
-                self.caretaker.arrived(node, disk, now.mono);
-                self.care_at = now.mono;
-            }
+            Event::Arrived { node, disk } => self.arrived(node, disk, now.mono),
             Event::Leaving { node, disk, forgotten, request } => {
                 if forgotten {
                     self.caretaker.forgotten(node, disk, now.mono);

@@ -90,6 +90,15 @@ impl Payload {
         }
     }
 
+    /// The same, whose values may have so many bytes.
+    #[must_use]
+    pub fn with_value_limit(self, bytes: u32) -> Self {
+        match self {
+            Self::Keys(builder) => Self::Keys(builder.with_value_limit(bytes)),
+            config @ Self::Config(_) => config,
+        }
+    }
+
     /// Whether nothing was pushed yet.
     #[must_use]
     pub fn is_empty(&self) -> bool {

@@ -6,7 +6,8 @@ use crate::actors::config;
 use crate::actors::policy::Policy;
 use crate::actors::rounds::{Round, await_peers};
 use crate::kv::acl::{DEFAULT_USER, User};
-use crate::kv::{Reply, ReplyError, glob};
+use crate::kv::tuning::VALUE_LIMIT;
+use crate::kv::{Reply, ReplyError, VALUE_LIMIT_LEVEL, glob};
 use crate::limits::REQUEST_TIMEOUT;
 use crate::net::message::PortMessage;
 use crate::shard::{
@@ -18,6 +19,8 @@ use std::time::Instant;
 
 /// Stands for the passwords of the default user.
 const REQUIREPASS: &str = "requirepass";
+const NOT_YET: &str = "the cluster cannot do this yet: when all nodes run this release, `eraftctl upgrade` \
+                       lets it use what is new";
 
 /// What is to change.
 pub(super) struct Plan {
@@ -32,10 +35,7 @@ pub(super) async fn check_level(caller: &Caller) -> Result<(), ReplyError> {
     if caller.router.level() >= SETTINGS_LEVEL {
         return Ok(());
     }
-    Err(ReplyError::err(
-        "the cluster cannot do this yet: when all nodes run this release, `eraftctl upgrade` lets it use \
-         what is new",
-    ))
+    Err(ReplyError::err(NOT_YET))
 }
 
 /// Makes a change that is worked out from the newest users and settings, and waits until it is in force at all nodes
@@ -102,7 +102,6 @@ fn immutable(caller: &Caller) -> Vec<(&'static str, String)> {
         ("databases", if is_cluster { "1" } else { "16" }.into()),
         ("maxclients", caller.port.registry.connections_max.to_string()),
         ("port", port(false).to_string()),
-        ("proto-max-bulk-len", caller.router.value_bytes_max().to_string()),
         ("tls-port", port(true).to_string()),
     ];
     all.extend(
@@ -133,6 +132,9 @@ fn asked_as(asked: &[Bytes], name: &str) -> Option<Reply> {
 
 /// CONFIG SET: all of it or nothing.
 pub(super) async fn set(caller: &Caller, pairs: &[(Bytes, Bytes)]) -> Result<Reply, ReplyError> {
+    if pairs.iter().any(|(name, _)| name.eq_ignore_ascii_case(VALUE_LIMIT.as_bytes())) {
+        caller.router.grow(|level| level >= VALUE_LIMIT_LEVEL).await;
+    }
     let plan = plan_set(caller, &caller.login.policy, pairs)?;
     // Below the level nothing was ever set, and what is as wanted needs no change.
     let is_as_wanted = |(name, value): &(String, Option<Bytes>)| {
@@ -167,6 +169,12 @@ fn plan_set(
             }
             _ if name == REQUIREPASS => values.push(default_user(policy, value)?),
             Some((_, now)) if now.as_bytes().eq_ignore_ascii_case(value) => {}
+            // Older programs do not know it as a setting.
+            _ if name == VALUE_LIMIT && caller.router.level() < VALUE_LIMIT_LEVEL => {
+                if *value != caller.router.value_bytes_max().to_string() {
+                    return Err(failed(NOT_YET));
+                }
+            }
             None if !tuning.shown().iter().any(|(known, _)| *known == name) => {
                 let text =
                     format!("Unknown option or number of arguments for CONFIG SET - '{given}'");

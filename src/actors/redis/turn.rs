@@ -253,7 +253,7 @@ impl Turn {
     }
 
     fn push(&mut self, unit: usize, command: Command, bytes: usize) {
-        if changes(&command) {
+        if command.is_write() {
             let target = self.units[unit].target;
             let same =
                 self.units.iter().zip(&mut self.last_writes).filter(|(it, _)| it.target == target);
@@ -404,14 +404,6 @@ fn in_order(asks: Vec<Ask>) -> Vec<Ask> {
         return asks;
     }
     asks.into_iter().map(|ask| Ask { command: ask.command.at_length(), ..ask }).collect()
-}
-
-/// Whether a read that is repeated must not come behind it.
-fn changes(command: &Command) -> bool {
-    match command {
-        Command::Words(words) if words.is_write() => words.as_read().is_none(),
-        command => command.is_write(),
-    }
 }
 
 fn target_of(router: &Router, bucket: Bucket) -> Target {

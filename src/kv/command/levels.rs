@@ -101,6 +101,13 @@ impl Command {
         }
     }
 
+    /// A write that stores nothing, as the read that answers the same: that needs no entry in the log.
+    #[must_use]
+    pub fn preferring_read(self, level: u32) -> Self {
+        let read = self.is_write().then(|| self.as_long_read(level)).flatten();
+        read.map_or(self, Self::Words)
+    }
+
     /// By which words its reply can be told at any size, if all nodes know how.
     #[must_use]
     pub fn as_long_read(&self, level: u32) -> Option<Words> {

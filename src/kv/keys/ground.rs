@@ -25,6 +25,9 @@ pub(in crate::kv) trait Ground: Nodes {
     /// Bytes that a string may have.
     fn text_bytes_max(&self) -> u64;
 
+    /// Whether the entry and the disk have room for more rows. Removals are carried out also if they have not.
+    fn may_add(&self) -> bool;
+
     /// Where the elements of the reply go, if it is not put together.
     fn outlet(&self) -> Option<&dyn Outlet>;
 

@@ -20,7 +20,7 @@ pub(in crate::kv) use fields::Fields;
 pub(in crate::kv) use gathered::{FITTING_LEVEL, Gathered, Heap};
 pub(in crate::kv) use ground::Ground;
 pub(in crate::kv) use order::ORDER_LEVEL;
-pub(in crate::kv) use text::{Text, WHOLE_BYTES_MAX, length_of, overwrite};
+pub(in crate::kv) use text::{SPARSE_LEVEL, Text, WHOLE_BYTES_MAX, length_of, overwrite};
 
 /// Carries a command out: its words, the name first.
 pub(in crate::kv) type Run = fn(&mut dyn Keys, &[Bytes]) -> Answer;
@@ -114,6 +114,11 @@ impl Entry {
         }
     }
 
+    /// Gives it a collection that was made of its value. An expiry stays.
+    pub(in crate::kv) fn renew(&mut self, held: Collection) {
+        (self.value, self.replaced) = (Some(Value::Collection(Box::new(held))), true);
+    }
+
     /// Gives it what a command has made, or removes it if that is nothing, and tells of it.
     pub(in crate::kv) fn store(
         &mut self,
@@ -166,6 +171,13 @@ impl Entry {
             Some(Value::Text(text)) => Vec::from(std::mem::take(text)),
             None => Vec::new(),
         };
+        if end > WHOLE_BYTES_MAX && ground.level() >= SPARSE_LEVEL {
+            let mut parts = Collection::new(Kind::Text);
+            overwrite(&mut parts, ground, 0, &whole)?;
+            overwrite(&mut parts, ground, at, bytes)?;
+            self.renew(parts);
+            return Ok(());
+        }
         whole.resize(whole.len().max(end), 0);
         whole[at..end].copy_from_slice(bytes);
         // If it is a long one now, it is cut into parts when it is stored.

@@ -1,6 +1,9 @@
 //! A string, whole or in parts: what is read or written of a long one costs the parts that it lies in.
+//!
+//! A part that is empty stands for one of zeros, so a bitmap takes room where it has bits.
 
 use super::collection::Collection;
+use crate::effort::Cost;
 use crate::kv::answer::{DamagedRow, Fault};
 use crate::kv::tree::Nodes;
 use bytes::Bytes;
@@ -10,6 +13,9 @@ use std::ops::Range;
 pub(in crate::kv) const WHOLE_BYTES_MAX: usize = 64 * 1024;
 /// … of so many, the last one excepted.
 const PART_BYTES: usize = 16 * 1024;
+static ZEROS: [u8; PART_BYTES] = [0; PART_BYTES];
+/// The first feature level that makes empty parts.
+pub(in crate::kv) const SPARSE_LEVEL: u32 = 26;
 
 /// A string, to be read.
 #[derive(Clone, Copy)]
@@ -33,19 +39,23 @@ impl Text<'_> {
         range: Range<usize>,
         each: &mut dyn FnMut(usize, &[u8]) -> bool,
     ) -> Result<(), Fault> {
-        let parts = match self {
+        let (text, nodes) = match self {
             Self::Whole(text) => {
                 each(range.start, &text[range]);
                 return Ok(());
             }
-            Self::Parts(text, nodes) => text.reader(nodes),
+            Self::Parts(text, nodes) => (text, nodes),
         };
         let mut end = range.start / PART_BYTES * PART_BYTES;
-        parts.walk((range.start / PART_BYTES) as u64, false, &mut |part| {
-            let start = end;
-            end += part.value.len();
+        text.reader(nodes).walk((range.start / PART_BYTES) as u64, false, &mut |part| {
+            let (start, mut part) = (end, part.value);
+            if part.is_empty() {
+                part = &ZEROS[..length_of(text).saturating_sub(start).min(PART_BYTES)];
+                nodes.effort().spend(Cost::Bytes(part.len()));
+            }
+            end += part.len();
             let (from, to) = (range.start.clamp(start, end), range.end.clamp(start, end));
-            each(from, &part.value[from - start..to - start]) && end < range.end
+            each(from, &part[from - start..to - start]) && end < range.end
         })
     }
 
@@ -90,17 +100,27 @@ pub(in crate::kv) fn overwrite(
     value: &[u8],
 ) -> Result<(), Fault> {
     let (length, end) = (length_of(text), offset + value.len());
+    let is_sparse = nodes.level() >= SPARSE_LEVEL;
     for at in offset.min(length) / PART_BYTES..end.div_ceil(PART_BYTES) {
         let start = at * PART_BYTES;
+        let (from, to) = (offset.max(start), end.min(start + PART_BYTES));
         let mut part = match length.saturating_sub(start).min(PART_BYTES) {
+            0 if is_sparse && from >= to => {
+                nodes.effort().spend(Cost::Bytes(PART_BYTES));
+                text.writer(nodes).insert(at as u64, &[])?;
+                continue;
+            }
             0 => Vec::new(),
             there => Text::Parts(text, nodes).read(start..start + there)?.into(),
         };
         let is_new = part.is_empty();
-        part.resize(part.len().max(end.min(start + PART_BYTES) - start), 0);
-        let (from, to) = (offset.max(start), end.min(start + PART_BYTES));
+        part.resize(part.len().max(to - start), 0);
         if from < to {
             part[from - start..to - start].copy_from_slice(&value[from - offset..to - offset]);
+        }
+        if is_sparse && ZEROS.starts_with(&part) {
+            nodes.effort().spend(Cost::Bytes(part.len()));
+            part.clear();
         }
         let mut parts = text.writer(nodes);
         if is_new {

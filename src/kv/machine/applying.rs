@@ -92,6 +92,10 @@ impl Machine {
                 self.budget.has_no_room = true;
                 None
             }
+            Record::ValueLimit(bytes) => {
+                self.budget.value_limit = Some(bytes);
+                None
+            }
             Record::Unit => {
                 self.begin_unit();
                 None

@@ -52,6 +52,8 @@ pub(super) struct Budget {
     full: bool,
     /// The disk was nearly full when the entry was made.
     pub(super) has_no_room: bool,
+    /// Bytes of the largest value, if the entry names them.
+    pub(super) value_limit: Option<u32>,
 }
 
 impl Default for Budget {
@@ -72,6 +74,7 @@ impl Budget {
             is_crowded: false,
             full: false,
             has_no_room: false,
+            value_limit: None,
         }
     }
 
@@ -104,6 +107,11 @@ impl Budget {
             || self.replies_before >= ANSWERED_BYTES_MAX / 4;
     }
 
+    /// Whether the present commands have written as many bytes of rows as they may.
+    pub(super) fn has_written_all(&self) -> bool {
+        self.rows.saturating_sub(self.rows_before) >= ROW_BYTES_MAX
+    }
+
     /// Refuses a command before it has done anything.
     pub(super) fn admit(&self, command: &Command) -> Result<(), ReplyError> {
         let removes = match command {
@@ -111,8 +119,7 @@ impl Budget {
             Command::Words(_) => !command.grows(),
             _ => false,
         };
-        let written = self.rows.saturating_sub(self.rows_before);
-        if written >= ROW_BYTES_MAX && command.is_write() && !removes {
+        if self.has_written_all() && command.is_write() && !removes {
             return Err(ReplyError::not_done(exceeded::BATCH_WRITES));
         }
         let is_tight = self.full || self.room() < SCRIPT_ROOM_MIN;

@@ -49,6 +49,7 @@ struct Here<'a, R> {
     ahead: i64,
     room: usize,
     text_bytes_max: u64,
+    may_add: bool,
     work: &'a Cell<u64>,
     /// Work that does not count for a script.
     entry_work: &'a Cell<u64>,
@@ -115,6 +116,10 @@ impl<R: Rows> Ground for Here<'_, R> {
 
     fn text_bytes_max(&self) -> u64 {
         self.text_bytes_max
+    }
+
+    fn may_add(&self) -> bool {
+        self.may_add
     }
 
     fn outlet(&self) -> Option<&dyn Outlet> {
@@ -266,7 +271,8 @@ impl Machine {
             applied_time: self.meta.time,
             ahead: self.ahead,
             room: budget.room(),
-            text_bytes_max: self.meta.value_bytes_max,
+            text_bytes_max: self.value_bytes_max(),
+            may_add: !budget.has_no_room && !budget.has_written_all(),
             work: &self.work,
             entry_work: &self.runaways.steps,
             effort: &self.effort,

@@ -187,8 +187,12 @@ impl Machine {
 
     /// Refuses a value of so many bytes if that is too many.
     pub(super) fn check_size(&self, value_bytes: u64) -> Result<(), ReplyError> {
-        let limit = self.meta.value_bytes_max;
+        let limit = self.value_bytes_max();
         if value_bytes > limit { Err(ReplyError::value_too_large(limit)) } else { Ok(()) }
+    }
+
+    pub(super) fn value_bytes_max(&self) -> u64 {
+        self.budget.value_limit.map_or(self.meta.value_bytes_max, u64::from)
     }
 
     /// What a client's deadline means at this replicated time.
@@ -222,7 +226,10 @@ impl Machine {
         };
         let value_bytes = parts.iter().map(|part| part.len()).sum();
         if self.budget.level() >= 4 && value_bytes > WHOLE_BYTES_MAX {
-            return self.put_new_long(rows, slot, deadline, parts);
+            let placed = parts
+                .iter()
+                .scan(0, |at, part| Some((std::mem::replace(at, *at + part.len()), *part)));
+            return self.put_new_long(rows, slot, deadline, placed);
         }
         let mut row = begin_value(deadline, false, value_bytes);
         parts.iter().for_each(|part| row.extend_from_slice(part));

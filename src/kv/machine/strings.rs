@@ -7,6 +7,7 @@ use super::slot::Life;
 use super::state::Machine;
 use crate::kv::command::{Condition, Expiry, GetExpiry};
 use crate::kv::events::Class;
+use crate::kv::keys::{SPARSE_LEVEL, WHOLE_BYTES_MAX};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::rows::Rows;
 use bytes::Bytes;
@@ -223,7 +224,7 @@ impl Machine {
         let mut slot = self.find_text(rows, key)?;
         let held = slot.live.take();
         let life = held.as_ref().map_or(Life::Endless, Life::of);
-        let before = held.map_or_else(Bytes::new, |held| held.value);
+        let (before, deadline) = held.map(|held| (held.value, held.deadline)).unwrap_or_default();
         if value.is_empty() {
             return Ok(length(before.len()));
         }
@@ -231,10 +232,14 @@ impl Machine {
         self.check_size(end.max(before.len() as u64))?;
         // Within the limit on values now, so it fits the memory's numbers.
         let (offset, end) = (offset as usize, end as usize);
-        let head = &before[..offset.min(before.len())];
-        let gap = vec![0; offset - head.len()];
-        let tail = before.get(end..).unwrap_or_default();
-        self.put_parts(rows, slot, life, &[head, &gap, value, tail]);
+        if end > WHOLE_BYTES_MAX && self.budget.level() >= SPARSE_LEVEL {
+            self.put_new_long(rows, slot, deadline, [(0, &before[..]), (offset, &value[..])]);
+        } else {
+            let head = &before[..offset.min(before.len())];
+            let gap = vec![0; offset - head.len()];
+            let tail = before.get(end..).unwrap_or_default();
+            self.put_parts(rows, slot, life, &[head, &gap, value, tail]);
+        }
         self.notes.changed(Class::String, "setrange", key);
         Ok(length(end.max(before.len())))
     }

@@ -21,6 +21,7 @@ mod notices;
 mod order;
 mod publishing;
 mod quirks;
+mod remnants;
 mod replay;
 mod runaways;
 mod saving;
@@ -29,6 +30,7 @@ mod scouting;
 mod scripts;
 mod shares;
 mod small;
+mod sparse;
 mod strings;
 mod sweeping;
 mod texts;
@@ -227,6 +229,14 @@ impl Replica {
         self.rows.rows.keys().filter(is_one).count()
     }
 
+    /// Lets time go on until all trees are removed whose keys are gone.
+    fn tidy(&mut self) {
+        for _ in 0..100 {
+            self.tick(0);
+        }
+        self.check_parts();
+    }
+
     /// Every part of a collection belongs to a key, and none is missing.
     fn check_parts(&self) {
         let (mut held, mut wanted) = (BTreeMap::<_, u64>::new(), BTreeMap::new());
@@ -269,6 +279,11 @@ fn parsed(line: &[&str]) -> Command {
         Ok(Parsed::Data(command)) => command,
         other => panic!("{other:?}"),
     }
+}
+
+/// The same of words apart by blanks.
+fn line(line: &str) -> Command {
+    parsed(&Vec::from_iter(line.split(' ')))
 }
 
 fn bulk(text: &str) -> Reply {

@@ -104,20 +104,18 @@ impl Machine {
         Ok(())
     }
 
-    /// Gives a key the text that these parts make together, which is a long one.
-    pub(super) fn put_new_long(
+    /// Gives a key a long text that has these bytes at their places, and zeros between them.
+    pub(super) fn put_new_long<'a>(
         &mut self,
         rows: &mut impl Rows,
         slot: Slot,
         deadline: Option<UnixMillis>,
-        parts: &[&[u8]],
+        parts: impl IntoIterator<Item = (usize, &'a [u8])>,
     ) {
         let mut text = Collection::new(Kind::Text);
-        let mut at = 0;
-        for part in parts.iter().filter(|part| !part.is_empty()) {
+        for (at, part) in parts.into_iter().filter(|(_, part)| !part.is_empty()) {
             let done = overwrite(&mut text, &self.parts(&*rows, slot.bucket()), at, part);
             assert!(done.is_ok(), "all of it is in memory");
-            at += part.len();
         }
         self.abandon_tree(rows, &slot);
         self.put_long(rows, slot, deadline, text);

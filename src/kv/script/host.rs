@@ -40,6 +40,9 @@ const CLEARED_KEYS: u64 = 10_000;
 const TIMES_MAX: u64 = 10;
 /// From this one on `redis.call` raises the error of a command on keys of several slots, as that of any other.
 const RAISING_LEVEL: u32 = 23;
+/// From this one on five steps of its commands' work count as two of its own, so that such work may take about three
+/// seconds, as effort may.
+const WORK_LEVEL: u32 = 26;
 
 /// See the module's first lines.
 pub(super) struct Redis<'a> {
@@ -292,7 +295,8 @@ impl<'a> Redis<'a> {
         let elements = words.len() + 2 * reply.as_ref().map_or(0, Reply::elements);
         maker.meter.spend(Cost::Elements(elements));
         maker.meter.spend(Cost::Units(self.keeper.effort()));
-        maker.meter.step(self.keeper.work())?;
+        let work = self.keeper.work();
+        maker.meter.step(if self.keeper.level() >= WORK_LEVEL { work / 5 * 2 } else { work })?;
         if let Some(row) = self.damage {
             return Err(row.into());
         }

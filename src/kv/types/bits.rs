@@ -16,6 +16,8 @@ use std::ops::Range;
 const READ: &[KeySpec] = &[KeySpec::new(1, 0, 1, &["RO", "access"])];
 /// Bytes that are gone through in a step of a script.
 const BYTES_PER_STEP: usize = 32;
+/// Below this feature level BITOP counts each string as long as the longest.
+const OWN_LENGTH_LEVEL: u32 = 26;
 
 const fn bitmap(name: &'static str, arity: i8, flags: u32, run: Run) -> Spec {
     Spec::typed(name, arity, flags, run).of("bitmap", category::BITMAP).of_level(7)
@@ -201,22 +203,26 @@ fn combine(
 ) -> Result<Vec<u8>, Fault> {
     /// Strings are gone through so much faster than the elements of collections.
     const FASTER: u64 = 16;
-    let mut longest = 0;
+    let by_own_length = keys.level() >= OWN_LENGTH_LEVEL;
+    let (mut shortest, mut longest, mut all) = (usize::MAX, 0, 0);
     for source in sources {
         let (entry, ground) = keys.open(source)?;
-        longest = longest.max(entry.text(ground)?.len());
-        check_walk(ground, longest as u64 * sources.len() as u64 / FASTER)?;
+        let length = entry.text(ground)?.len();
+        (shortest, longest, all) = (shortest.min(length), longest.max(length), all + length as u64);
+        let bytes = if by_own_length { all } else { longest as u64 * sources.len() as u64 };
+        check_walk(ground, bytes / FASTER)?;
     }
     let mut made = vec![start; longest];
     for source in sources {
         let (entry, ground) = keys.open(source)?;
         let text = entry.text(ground)?;
-        ground.works((longest / BYTES_PER_STEP) as u64);
+        ground.works((if by_own_length { text.len() } else { longest } / BYTES_PER_STEP) as u64);
         text.pieces(0..text.len(), &mut |at, piece| {
             made[at..].iter_mut().zip(piece).for_each(|(one, other)| *one = fold(*one, *other));
             true
         })?;
-        made[text.len()..].iter_mut().for_each(|one| *one = fold(*one, 0));
     }
+    // To fold zeros in again changes nothing.
+    made[shortest..].iter_mut().for_each(|one| *one = fold(*one, 0));
     Ok(made)
 }

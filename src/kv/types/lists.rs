@@ -4,6 +4,7 @@ use super::arguments::{
     arity, check_taken, count, counted, integer, is, look, natural, patience, places, positive,
     syntax,
 };
+use super::remnant::keep_only;
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
 use crate::kv::flow::Shape;
@@ -412,9 +413,11 @@ fn ltrim(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         entry.replace(None);
         return Ok(Reply::Ok);
     }
-    let (behind, mut list) = (from + left, list.writer(ground));
-    list.erase(behind, u64::MAX)?;
-    list.erase(0, from)?;
+    if !keep_only(entry, ground, Kind::List, &[(from, left)])? {
+        let mut list = entry.make(Kind::List)?.writer(ground);
+        list.erase(from + left, u64::MAX)?;
+        list.erase(0, from)?;
+    }
     Ok(Reply::Ok)
 }
 

@@ -18,6 +18,7 @@ mod merged;
 mod out;
 mod passes;
 mod ranges;
+mod remnant;
 mod samples;
 mod scores;
 mod sets;

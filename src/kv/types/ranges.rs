@@ -1,6 +1,7 @@
 //! Ranges of sorted sets: by place, by score, by name.
 
 use super::arguments::{count, integer, is, places, syntax};
+use super::remnant::keep_only;
 use super::scores::{SCORE_BYTES, Scored, Scores, order, scored, shown};
 use super::walk::COUNTED_LEVEL;
 use crate::kv::answer::{Answer, Fault};
@@ -324,11 +325,13 @@ fn remove(keys: &mut dyn Keys, words: &[Bytes], by: By, event: &'static str) -> 
     let (entry, ground) = keys.open(&words[1])?;
     let Some(mut scores) = Scores::find(entry, ground)? else { return Ok(Reply::Integer(0)) };
     let (from, all) = range.places(&scores)?;
+    let kept = [(0, from), (from + all, scores.held.len().saturating_sub(from + all))];
     if ground.level() < COUNTED_LEVEL && all > 0 {
         scores.take(from, all)?;
     } else if all == scores.held.len() {
         entry.replace(None);
-    } else {
+    } else if all > 0 && !keep_only(entry, ground, Kind::SortedSet, &kept)? {
+        let mut scores = Scores::make(entry, ground)?;
         let most = (REMOVED_BYTES * scores.held.len() / scores.held.bytes().max(1)).max(1);
         for done in (0..all).step_by(most as usize) {
             scores.take(from, most.min(all - done))?;

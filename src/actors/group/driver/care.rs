@@ -7,9 +7,9 @@ use crate::actors::group::caretaker::Care;
 use crate::actors::group::event::{Effects, Leaver, Now};
 use crate::actors::group::freshness::FRESHNESS;
 use crate::actors::group::passing::{Next, Passing, could_lead};
-use crate::ids::NodeId;
+use crate::ids::{Incarnation, NodeId};
 use crate::limits;
-use crate::raft::{ReadContext, ReadState, Role};
+use crate::raft::{PeerStatus, ProgressState, ReadContext, ReadState, Role};
 use crate::time::MonoMillis;
 
 /// Between two looks of the caretaker, milliseconds, unless something happens that concerns it.
@@ -36,6 +36,18 @@ impl Driver {
         if could_lead(&self.raft.status(), to, was_held) {
             self.passing = Passing::Finishing { to, since: now };
         }
+    }
+
+    /// A replica says that it wants to belong to the group, or knows no leader.
+    pub(super) fn arrived(&mut self, node: NodeId, disk: Incarnation, now: MonoMillis) {
+        // It may have failed on a node that lives: in sleep nobody finds out.
+        let is_trusted =
+            |peer: &PeerStatus| peer.id == node && peer.state == ProgressState::Replicate;
+        if self.raft.is_quiet() && self.raft.status().peers.iter().any(is_trusted) {
+            self.raft.wake();
+        }
+        self.caretaker.arrived(node, disk, now);
+        self.care_at = now;
     }
 
     /// A tick: a replica whose state is far behind its log stands for election last. If it leads all the same, because

@@ -8,7 +8,7 @@ use crate::actors::group::event::{
 };
 use crate::actors::group::payload::{LOW_DISK_BYTES_MAX, Payload, speaks};
 use crate::ids::Index;
-use crate::kv::{Command, NO_ROOM_LEVEL};
+use crate::kv::{Command, NO_ROOM_LEVEL, VALUE_LIMIT_LEVEL};
 use crate::limits;
 use crate::net::message::{Answer, Ask, Hold, Outcome, Refusal, Unit, Work};
 use crate::raft::{ProposeError, Role};
@@ -31,7 +31,8 @@ impl Driver {
     }
 
     /// Whether the group's data must not grow. Followers that are full would stop it, and its deletes too.
-    fn lacks_room(&self) -> bool {
+    #[must_use]
+    pub fn lacks_room(&self) -> bool {
         self.disk.is_low() || self.neighbours.lacks_room(&self.raft)
     }
 
@@ -162,6 +163,9 @@ impl Driver {
             let mut payload = Payload::new(self.kind, time, self.level);
             if is_low && self.level >= NO_ROOM_LEVEL {
                 payload = payload.without_room();
+            }
+            if let Some(bytes) = self.value_limit.filter(|_| self.level >= VALUE_LIMIT_LEVEL) {
+                payload = payload.with_value_limit(bytes);
             }
             let mut routes = Vec::new();
             while let Some((_, unit)) = self.queued.front() {

@@ -17,9 +17,10 @@ impl Connection {
     pub(super) async fn data<S: AsyncRead + AsyncWrite + Unpin>(
         &mut self,
         batch: &mut Batch,
-        mut command: Command,
+        command: Command,
         output: &mut Output<'_, S>,
     ) -> std::io::Result<()> {
+        let mut command = command.preferring_read(self.caller.router.level());
         if let Err(error) = self.check(&command).await {
             batch.turn.ready(error.into());
             return Ok(());

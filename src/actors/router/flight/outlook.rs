@@ -73,9 +73,11 @@ impl Router {
     /// The largest value that may be stored, bytes.
     #[must_use]
     pub fn value_bytes_max(&self) -> usize {
-        self.fresh().routing.as_ref().map_or(limits::VALUE_BYTES_MAX_DEFAULT, |routing| {
-            usize::try_from(routing.table().limits.value_bytes_max).unwrap_or(usize::MAX)
-        })
+        let inner = self.fresh();
+        let first = inner.routing.as_ref().map(|routing| routing.table().limits.value_bytes_max);
+        let bytes = inner.shared.policies.value_limit().map(u64::from).or(first);
+        bytes
+            .map_or(limits::VALUE_BYTES_MAX_DEFAULT, |it| usize::try_from(it).unwrap_or(usize::MAX))
     }
 
     /// What most nodes take for the time.

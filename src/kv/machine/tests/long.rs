@@ -214,6 +214,7 @@ fn what_stores_has_no_read() {
         "SORT list STORE to",
         "GEORADIUS places 1 1 1 m STOREDIST to",
         "BITFIELD bits SET u8 0 1",
+        "BITFIELD bits GET u8 0 INCRBY u8 0 1",
         "LPOP list 9",
     ] {
         assert_eq!(words_of(line).as_read(), None, "{line}");

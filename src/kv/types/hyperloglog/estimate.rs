@@ -31,8 +31,12 @@ fn murmur(bytes: &[u8]) -> u64 {
 
 /// Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (2017), algorithm 6.
 pub(super) fn estimate(registers: &[u8]) -> u64 {
-    let mut histogram = [0_u32; 256];
-    registers.iter().for_each(|value| histogram[usize::from(*value)] += 1);
+    // Neighbours are often equal, and each increment of one counter waits for the one before.
+    let mut lanes = [[0_u32; 256]; 4];
+    for four in registers.as_chunks::<4>().0 {
+        lanes.iter_mut().zip(four).for_each(|(lane, value)| lane[usize::from(*value)] += 1);
+    }
+    let histogram: [u32; 256] = std::array::from_fn(|at| lanes.iter().map(|lane| lane[at]).sum());
     let all = REGISTERS as f64;
     let share = |value: usize| f64::from(histogram[value]) / all;
     let full = all * tau(1.0 - share(REST_BITS + 1));

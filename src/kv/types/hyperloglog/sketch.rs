@@ -87,8 +87,10 @@ impl Sketch {
     /// Raises each of these registers to what its own holds.
     pub(super) fn merge_into(&self, mut registers: &mut [u8]) -> Result<(), ReplyError> {
         if self.is_dense() {
-            for (register, value) in registers.iter_mut().enumerate() {
-                *value = self.dense(register).max(*value);
+            let threes = self.0[HEADER_BYTES..].as_chunks().0;
+            for (four, [a, b, c]) in registers.as_chunks_mut::<4>().0.iter_mut().zip(threes) {
+                let own = [*a, a >> 6 | b << 2, b >> 4 | c << 4, c >> 2];
+                four.iter_mut().zip(own).for_each(|(value, own)| *value = (own & 0x3f).max(*value));
             }
             return Ok(());
         }

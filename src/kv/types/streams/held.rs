@@ -163,14 +163,14 @@ impl<'a> Stream<'a> {
         Ok(was_there)
     }
 
-    /// Takes out the oldest entries; how many.
-    pub(super) fn trim(&mut self, trim: Trim) -> Result<u64, Fault> {
+    /// How many of the oldest entries a trim takes out.
+    pub(super) fn surplus(&self, trim: Trim) -> Result<u64, Fault> {
         let length = self.held.len();
         let surplus = match trim.until {
             Until::Length(most) => length.saturating_sub(most),
             Until::Id(id) => self.held.reader(self.ground).rank(&id.to_be_bytes())?.0,
         };
-        let count = match trim.about.map(|most| surplus.min(most)) {
+        Ok(match trim.about.map(|most| surplus.min(most)) {
             Some(some) if some < length => {
                 let gone = self.held.history().added.saturating_sub(length);
                 let block = self.block();
@@ -178,11 +178,7 @@ impl<'a> Stream<'a> {
             }
             Some(all) => all,
             None => surplus,
-        };
-        if count > 0 {
-            self.held.writer(self.ground).erase(0, count)?;
-        }
-        Ok(count)
+        })
     }
 
     /// Entries of a block, by their average size without ids. What groups hold counts too: then less is left over.

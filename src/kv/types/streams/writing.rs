@@ -1,11 +1,12 @@
 //! What is done with the entries themselves: XADD, XDEL, XLEN, XRANGE, XSETID, XTRIM.
 
 use super::super::arguments::{arity, count, integer, is, look, natural, syntax};
+use super::super::remnant::keep_only;
 use super::held::{Span, Stream, Trim, Until};
 use super::id::{Wanted, end, parse, parse_all, shown, start};
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::events::Class;
-use crate::kv::keys::{Keys, Kind};
+use crate::kv::keys::{Entry, Ground, Keys, Kind};
 use crate::kv::reply::{Reply, ReplyError};
 use bytes::Bytes;
 
@@ -105,13 +106,24 @@ pub(super) fn xadd(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     }
     let last = found.map_or(0, |held| held.history().last);
     let id = wanted.after(last, ground.time().0)?;
-    let mut stream = Stream::make(entry, ground)?;
-    stream.add(id, fields.iter())?;
+    Stream::make(entry, ground)?.add(id, fields.iter())?;
     ground.notify(Class::Stream, "xadd");
     if let Some(trim) = options.trim {
-        ground.notify_of(stream.trim(trim)?, Class::Stream, "xtrim");
+        take_oldest(entry, ground, trim)?;
     }
     Ok(shown(id))
+}
+
+/// How many entries it has taken out.
+fn take_oldest(entry: &mut Entry, ground: &dyn Ground, trim: Trim) -> Result<u64, Fault> {
+    let Some(stream) = Stream::find(entry, ground)? else { return Ok(0) };
+    let gone = stream.surplus(trim)?;
+    let kept = [(gone, stream.held.len() - gone)];
+    if gone > 0 && !keep_only(entry, ground, Kind::Stream, &kept)? {
+        entry.make(Kind::Stream)?.writer(ground).erase(0, gone)?;
+    }
+    ground.notify_of(gone, Class::Stream, "xtrim");
+    Ok(gone)
 }
 
 pub(super) fn xtrim(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
@@ -119,10 +131,7 @@ pub(super) fn xtrim(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         return syntax();
     };
     let (entry, ground) = keys.open(&words[1])?;
-    let stream = Stream::find(entry, ground)?;
-    let trimmed = stream.map_or(Ok(0), |mut stream| stream.trim(trim))?;
-    ground.notify_of(trimmed, Class::Stream, "xtrim");
-    Ok(count(trimmed))
+    take_oldest(entry, ground, trim).map(count)
 }
 
 pub(super) fn xdel(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
