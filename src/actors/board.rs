@@ -43,6 +43,8 @@ pub struct Board {
     pub fresh: AtomicBool,
     /// It is seconds behind with its entries.
     pub lags: AtomicBool,
+    /// Its group refuses what grows the data, if it leads.
+    pub lacks_room: AtomicBool,
     /// It was offered a snapshot, and has not applied as much yet.
     pub awaits_snapshot: AtomicBool,
     /// The disk by which it is known to its group; 0 until that is read from the log.

@@ -11,6 +11,7 @@ pub mod number;
 pub mod plan;
 pub mod query;
 pub mod replica;
+pub mod room;
 pub mod said;
 pub mod status;
 pub mod stop;

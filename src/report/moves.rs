@@ -1,5 +1,6 @@
 //! How far the moves of buckets are.
 
+use super::room::full_groups;
 use super::said::Said;
 use super::table::{bytes, plain};
 use crate::ids::GroupId;
@@ -62,6 +63,14 @@ pub fn document(table: &Table, said: &[Said]) -> Document {
         known.into_iter().flat_map(|status| status.moves.clone()).collect();
     moves.sort_by_key(|one| (one.from, one.number));
     moves.dedup_by_key(|one| (one.from, one.number));
+    let full = full_groups(said);
+    let without_room = |group: GroupId| {
+        full.contains(&group).then(|| format!("the disks of group {} are nearly full", group.0))
+    };
+    for one in moves.iter_mut().filter(|one| one.phase == "copying" && one.stands_still.is_none()) {
+        one.stands_still = without_room(one.to);
+        one.millis_left = one.millis_left.filter(|_| one.stands_still.is_none());
+    }
     let pending = table.pending().into_iter().map(|pending| Pending {
         range: pending.range.to_string(),
         buckets: pending.range.count(),
@@ -71,7 +80,8 @@ pub fn document(table: &Table, said: &[Said]) -> Document {
         stands_still: [pending.from, pending.to]
             .into_iter()
             .find(|group| !led.contains(group))
-            .map(|group| format!("no leader of group {} answers", group.0)),
+            .map(|group| format!("no leader of group {} answers", group.0))
+            .or_else(|| without_room(pending.to)),
     });
     Document {
         config: table.version.0,

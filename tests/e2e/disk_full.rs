@@ -11,10 +11,11 @@ use eraft::store::home::free_bytes;
 use crate::cluster::Cluster;
 use crate::gate;
 use crate::mount::Mount;
+use crate::newcomer::{asked, ran};
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::reply::Reply;
-use crate::resp::{Client, request};
+use crate::resp::{Client, request, slot};
 use crate::scale;
 use crate::talk::{LIMIT, eventually, says, until};
 use crate::tracking::Cache;
@@ -192,6 +193,45 @@ fn shrink(cluster: &mut Cluster, node: u16) -> Mount {
     small
 }
 
+/// A file that takes all but so many MiB.
+fn leave_free(disk: &Mount, mib: u64) -> std::fs::File {
+    let file = tempfile::tempfile_in(disk.path()).expect("a file");
+    let bytes = free_bytes(disk.path()) - (mib << 20);
+    nix::fcntl::posix_fallocate(&file, 0, bytes.cast_signed()).expect("there is room");
+    file
+}
+
+#[test]
+fn buckets_leave_a_full_group_and_who_wishes_more_onto_it_is_told() {
+    let permit = gate::half();
+    let Some(roomy) = Mount::memory(2048, "rw") else { return };
+    let mut cluster = Cluster::start_in(permit, roomy.path());
+    let small = shrink(&mut cluster, 3);
+    let (mut client, bucket) = (cluster.client(1), slot("k").to_string());
+    ran(&cluster, &["group", "create", "3", "--replicas", "3", "--wait"]);
+    ran(&cluster, &["move", &bucket, "3", "--wait"]);
+    says(&mut client, "SET k v", "+OK");
+    let ballast = leave_free(&small, 200);
+    eventually("writes are refused", || client.line("SET k v").text().starts_with("OOM"));
+    ran(&cluster, &["leave", "3", "--wait", "--timeout", "40"]);
+    says(&mut client, "APPEND k w", ":2");
+
+    let begun_on = |node| cluster.log_of(node).matches("buckets begin to leave").count();
+    let begun = || (1..=NODES).map(begun_on).sum::<usize>();
+    let before = begun();
+    ran(&cluster, &["move", &bucket, "3"]);
+    let told = |words: &[&str]| outside::text(&asked(&cluster, words));
+    eventually("the stall is told", || told(&["moves"]).contains("group 3 are nearly full"));
+    says(&mut client, "APPEND k w", ":3");
+    let warning = told(&["replica", "remove", "1", "2"]);
+    assert!(warning.contains("group 1: will refuse writes"), "{warning}");
+    std::thread::sleep(Duration::from_secs(1));
+    assert!(before > 0 && begun() == before, "a move has begun towards the full group");
+    drop(ballast);
+    ran(&cluster, &["move", &bucket, "3", "--wait", "--timeout", "40"]);
+    drop(cluster);
+}
+
 #[test]
 fn a_leader_with_room_refuses_what_its_followers_have_none_for_and_they_take_any_delete() {
     let permit = gate::half();
@@ -201,12 +241,7 @@ fn a_leader_with_room_refuses_what_its_followers_have_none_for_and_they_take_any
     let mut client = cluster.client(1);
     let keys = Vec::from_iter((0..5_000).map(|number| format!("{{one}}:{number:040}")));
     until("it is written", || client.command(&["SET", &keys[0], "v"]).is_ok().then_some(()));
-    let ballast = small.each_ref().map(|disk| {
-        let file = tempfile::tempfile_in(disk.path()).expect("a file");
-        let bytes = free_bytes(disk.path()) - (60 << 20);
-        nix::fcntl::posix_fallocate(&file, 0, bytes.cast_signed()).expect("there is room");
-        file
-    });
+    let ballast = small.each_ref().map(|disk| leave_free(disk, 60));
     cluster.wait_for_status("the node with room leads", LIMIT, |status| {
         status.groups.iter().all(|group| group.leader == Some(1))
     });

@@ -220,7 +220,8 @@ impl GroupActor {
         tracing::error!(
             group = %self.seed.group,
             "the log is damaged or old, and this replica may have forgotten what it promised: it stays silent until \
-             its group, by a majority without it, has removed it; then it begins anew and gets all data again"
+             its group, by a majority without it, has removed it; then it begins anew and gets all data again. If it \
+             is the only replica, keep this directory, and restore a backup into a new cluster"
         );
         let board = &self.seed.board;
         board.belongs.store(false, Relaxed);
@@ -356,6 +357,7 @@ impl GroupActor {
             let room = self.seed.shared.disk.room.load(Relaxed);
             core.driver.set_log_worth(self.seed.board.stats().bytes.min(room / 2));
         }
+        core.driver.set_value_limit(self.seed.shared.policies.value_limit());
         let is_health = matches!(event, Event::Health { .. });
         let effects = &mut self.effects;
         let handled = guarded(|| core.driver.handle(event, now, effects));
@@ -365,6 +367,7 @@ impl GroupActor {
                     let board = &self.seed.board;
                     board.set_observes(driver.can_observe());
                     board.lags.store(driver.lags(), Relaxed);
+                    board.lacks_room.store(driver.lacks_room(), Relaxed);
                     board.awaits_snapshot.store(driver.lacks(self.offered), Relaxed);
                     if let Some(is_fresh) = driver.is_fresh() {
                         board.fresh.store(is_fresh, Relaxed);

@@ -21,6 +21,7 @@ use crate::shard::{Table, TableStamp};
 use actix::prelude::*;
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
 /// Between two looks at the time.
@@ -193,6 +194,7 @@ impl ShardMigrator {
         self.prepare(own.clone());
         let now = self.seed.shared.mono();
         let Some(driver) = &mut self.driver else { return };
+        driver.migrator.set_full(self.seed.board.lacks_room.load(Relaxed));
         if let Some(routing) = self.seed.shared.routing() {
             let stamp = Some(routing.table().stamp());
             if std::mem::replace(&mut driver.table, stamp) != stamp {

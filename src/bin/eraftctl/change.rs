@@ -4,7 +4,7 @@
 //! nodes, groups or owners change between the plan and its arrival, it is refused and planned anew, unless the
 //! operator said on which version it was to be carried out.
 
-use crate::answer::{Answer, Trouble, print, print_json};
+use crate::answer::{Answer, Trouble, print, print_json, say};
 use crate::can_stop;
 use crate::reach::{Endpoint, Reach, newest, refused};
 use crate::wait;
@@ -12,10 +12,11 @@ use crate::words::{Cancel, DrainNode, Group, How, Join, Leave, Move, Node, Plan,
 use eraft::client::Client;
 use eraft::ids::{GroupId, NodeId, TableVersion};
 use eraft::net::message::{AdminRequest, AdminResponse, NodeStatus};
-use eraft::report::count;
 use eraft::report::goal::Goal;
 use eraft::report::plan::Document;
-use eraft::shard::{ConfigCommand, ConfigRefusal, ConfigReply, NodeInfo, Pair};
+use eraft::report::said::everyone;
+use eraft::report::{count, room};
+use eraft::shard::{ConfigCommand, ConfigRefusal, ConfigReply, NodeInfo, Pair, Table};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -26,6 +27,8 @@ const ELECTED: Duration = Duration::from_secs(3);
 const PLANS_MAX: usize = 5;
 /// How long a dry run may count keys.
 const COUNT: Duration = Duration::from_secs(5);
+/// How long nodes are waited for to tell of their disks: one may be dead.
+const DISKS: Duration = Duration::from_secs(1);
 
 /// In the place of the version that a plan is made on, until it is made.
 const LATER: TableVersion = TableVersion(0);
@@ -137,8 +140,8 @@ async fn add(reach: &Reach, address: &str, dry_run: bool) -> Result<Answer, Trou
     let cluster = newest(&reach.client().await?).await?.cluster;
     if let Some(other) = status.cluster.filter(|other| *other != cluster) {
         let why = format!(
-            "node {} at {address} belongs to cluster {other} and not to {cluster}; give it an empty data \
-             directory",
+            "node {} at {address} belongs to cluster {other} and not to {cluster}; find out which of the two has \
+             your data, and only if that node's can go, give it an empty data directory",
             status.node.0
         );
         return refused(reach, &why);
@@ -205,16 +208,25 @@ async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answ
             Err(refusal) => return refused(reach, &refusal),
         };
         let mut document = Document::new(&before, &after, dry_run);
+        let places = after.groups.iter().any(|(group, info)| {
+            before.groups.get(group).is_none_or(|was| was.replicas != info.replicas)
+        });
         if dry_run {
             // A plan without numbers is a plan still.
             let _ =
                 timeout(COUNT.min(reach.timeout / 2), count(reach, &client, &mut document)).await;
             print_document(reach, &document)?;
+            if places {
+                warn_of_disks(reach, &after).await;
+            }
             return Ok(Answer::Yes);
         }
         match send(&client, &command).await? {
             Sent::So { version, .. } => {
                 document.version = version.0;
+                if places {
+                    warn_of_disks(reach, &after).await;
+                }
                 break (document, Goal::new(&command, &before, &after));
             }
             Sent::Refused(ConfigRefusal::Stale { .. }) if plans < PLANS_MAX => plans += 1,
@@ -232,6 +244,13 @@ async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answ
     }
     print_document(reach, &document)?;
     Ok(Answer::Yes)
+}
+
+/// Says where the replicas of this table have no room, as far as the nodes tell at once.
+pub(crate) async fn warn_of_disks(reach: &Reach, table: &Table) {
+    let deadline = Instant::now() + DISKS.min(reach.timeout / 4);
+    let said = reach.statuses(everyone(&reach.endpoints, table), deadline).await;
+    room::warnings(table, &said).iter().for_each(|warning| say(warning));
 }
 
 fn print_document(reach: &Reach, document: &Document) -> Result<(), Trouble> {

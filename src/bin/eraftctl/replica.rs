@@ -24,14 +24,14 @@ pub(crate) async fn run(reach: &Reach, wished: Wished) -> Result<Answer, Trouble
         Sent::So { version, new } => (version, new),
         Sent::Refused(refusal) => return refused(reach, &refusal),
     };
+    // The wish is in the table already, whatever becomes of this question.
+    let table = newest(&client).await.ok();
+    if let Some(table) = &table {
+        change::warn_of_disks(reach, table).await;
+    }
     // The leader may be on a node that was not named.
-    let nodes = match wait {
-        // The wish is in the table already, whatever becomes of this question.
-        true => newest(&client)
-            .await
-            .map_or_else(|_| reach.endpoints.clone(), |table| everyone(&reach.endpoints, &table)),
-        false => Vec::new(),
-    };
+    let nodes =
+        table.map_or_else(|| reach.endpoints.clone(), |table| everyone(&reach.endpoints, &table));
     let mut done = false;
     while wait && !done {
         let said = reach.statuses(nodes.clone(), deadline).await;
@@ -40,8 +40,8 @@ pub(crate) async fn run(reach: &Reach, wished: Wished) -> Result<Answer, Trouble
             let what = if wanted { "no voter" } else { "still there" };
             return Err(Trouble::new(format!(
                 "the table (v{}) wishes so, but after {} s the replica of group {} on node {} is {what}; the \
-                 group's leader goes on with it: see `eraftctl status` (is the node alive, has the group a \
-                 leader?)",
+                 group's leader goes on with it: see `eraftctl status` (is the node alive and has it room, \
+                 has the group a leader?)",
                 version.0,
                 reach.timeout.as_secs_f32(),
                 group.0,

@@ -168,13 +168,11 @@ impl MoveRecord {
         }
     }
 
-    /// Whether it may wait while the disk is nearly full. What was handed off may not: nobody serves it.
+    /// Whether it may wait while the disk is nearly full. What was handed off may not: nobody serves it. And buckets
+    /// that leave make room.
     #[must_use]
     pub fn grows(&self) -> bool {
-        matches!(
-            self,
-            Self::BeginMove { .. } | Self::Pull { .. } | Self::Chunk { frozen: false, .. }
-        )
+        matches!(self, Self::Pull { .. } | Self::Chunk { frozen: false, .. })
     }
 
     /// Whether clients wait for it: from the hand-off to the acceptance nobody serves the buckets.

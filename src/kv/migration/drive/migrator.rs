@@ -62,6 +62,7 @@ pub struct Migrator {
     arrived: Vec<(MonoMillis, Ranges)>,
     /// `left` of the givers is to be worked out anew.
     stale: bool,
+    is_full: bool,
     numbers: u64,
     /// The move that was asked about last.
     turn: Option<MoveId>,
@@ -85,6 +86,7 @@ impl Migrator {
             going: Vec::new(),
             arrived: Vec::new(),
             stale: true,
+            is_full: false,
             numbers: 0,
             turn: None,
             actions: Vec::new(),
@@ -96,6 +98,12 @@ impl Migrator {
     #[must_use]
     pub fn holding(self, bytes_max: usize) -> Self {
         Self { held_bytes_max: bytes_max, ..self }
+    }
+
+    /// Whether the group's disks are nearly full. No move begins then: it would stand still, and its source would keep
+    /// what is deleted in those buckets.
+    pub fn set_full(&mut self, is_full: bool) {
+        self.is_full = is_full;
     }
 
     /// What the newest table says.
@@ -371,7 +379,7 @@ impl Migrator {
             .collect();
         ready.sort_unstable();
         for (_, source) in ready {
-            if running >= most || open >= MOVES_OPEN_MAX {
+            if self.is_full || running >= most || open >= MOVES_OPEN_MAX {
                 break;
             }
             // One that does not answer takes nobody's place.

@@ -495,6 +495,18 @@ fn a_move_that_is_wanted_no_more_is_given_up_unless_it_is_handed_off() {
 }
 
 #[test]
+fn a_full_group_lets_no_move_begin() {
+    let mut bench = Bench::new(&[(1, Source::new(10, 1_000))]);
+    bench.migrator.set_full(true);
+    bench.follow(bench.goal(1));
+    bench.run(5_000);
+    assert_eq!(bench.asked, []);
+    bench.migrator.set_full(false);
+    bench.run(500);
+    assert!(bench.accepted > 0);
+}
+
+#[test]
 fn a_paused_move_is_named_to_its_source_now_and_then() {
     let mut bench = Bench::new(&[(1, Source::new(1 << 30, 1_000))]);
     let mut goal = bench.goal(1);
