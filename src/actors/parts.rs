@@ -12,10 +12,11 @@ use crate::age::Ages;
 use crate::ids::GroupId;
 use crate::net::message::Answer;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::atomic::{
     AtomicBool, AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed,
 };
-use std::sync::{Arc, Mutex, OnceLock, RwLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -44,6 +45,20 @@ pub struct Life {
     pub(super) barred_by: AtomicU32,
     /// Seconds that the wall clock is said to be ahead, for tests. Written by the admin's side.
     pub shift: AtomicI64,
+    /// See [`Life::dialler`]. Written by the endpoint's thread.
+    dialler: Mutex<Option<SocketAddr>>,
+}
+
+impl Life {
+    /// From where a node of a cluster has last dialled this one, which did not know it. So the table of that cluster
+    /// names this node.
+    pub(super) fn dialler(&self) -> Option<SocketAddr> {
+        *self.dialler.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn set_dialler(&self, address: SocketAddr) {
+        *self.dialler.lock().unwrap_or_else(PoisonError::into_inner) = Some(address);
+    }
 }
 
 /// What is known of this node's disk.

@@ -17,6 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// So many groups are named that share a problem; the others are counted.
 const GROUPS_NAMED: usize = 20;
+/// A group with fewer replicas cannot do without any.
+const SPARING_REPLICAS: usize = 3;
 
 /// Something that is not as it should be.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -91,6 +93,7 @@ impl<'a> Health<'a> {
     /// Puts together what is known.
     pub fn new(table: Option<&'a Table>, said: &'a [Said]) -> Self {
         let answered = said.iter().filter_map(|(_, status)| status.as_ref().ok());
+        let answered = answered.filter(|status| !is_foreign(table, status));
         let nodes: BTreeMap<NodeId, &NodeStatus> =
             answered.map(|status| (status.node, status)).collect();
         let mut groups: BTreeMap<GroupId, Group<'_>> = BTreeMap::new();
@@ -141,7 +144,7 @@ impl<'a> Health<'a> {
         }
         let groups = self.groups.iter();
         let leaderless = groups.clone().filter_map(|(id, group)| {
-            let is_led = group.leader().is_some();
+            let is_led = group.leader().is_some() || self.is_led_unseen(group);
             (!is_led).then(|| Problem::of_group(*id, self.leaderless(group)))
         });
         let weak = groups.filter(|(_, group)| group.leader().is_some()).flat_map(|(id, group)| {
@@ -162,13 +165,41 @@ impl<'a> Health<'a> {
                 "has a single replica since it was recovered: see `eraftctl replica add`",
             )
         });
-        leaderless.chain(self.troubled_nodes()).chain(weak).chain(single).collect()
+        let nodes = self.troubled_nodes();
+        leaderless.chain(nodes).chain(weak).chain(single).chain(self.thin_config()).collect()
+    }
+
+    /// Without the table only the nodes that were named are asked. One of them may follow another.
+    fn is_led_unseen(&self, group: &Group<'_>) -> bool {
+        let follows = |(node, one): (&NodeId, &&GroupStatus)| {
+            let unseen = one.leader.filter(|leader| !self.nodes.contains_key(leader));
+            unseen.is_some_and(|leader| self.nodes[node].connected.contains(&leader))
+        };
+        self.table.is_none() && group.replicas.iter().any(follows)
+    }
+
+    /// Who gives a cluster more copies may forget the group that has no keys.
+    fn thin_config(&self) -> Option<Problem> {
+        let groups = &self.table?.groups;
+        let config = groups.get(&GroupId::CONFIG)?;
+        let most = groups.values().map(|info| info.replicas.len()).max()?;
+        let is_told = config.recovery.is_some() && config.replicas.len() == 1;
+        let what = "has fewer replicas than the data, and without it there are no changes and no backups: \
+                    `eraftctl replica add 0 NODE`";
+        (config.replicas.len() < most.min(SPARING_REPLICAS) && !is_told)
+            .then(|| Problem::of_group(GroupId::CONFIG, what))
     }
 
     fn troubled_nodes(&self) -> Vec<Problem> {
         let mut problems = Vec::new();
         for (endpoint, status) in self.said {
             let status = match status {
+                Ok(status) if is_foreign(self.table, status) => {
+                    let what = "belongs to another cluster: find out which of the two has your data, and give the \
+                                nodes of the other empty data directories";
+                    problems.push(Problem::of_node(Some(status.node), what));
+                    continue;
+                }
                 Ok(status) => status,
                 // It was asked at another address, and answered there.
                 Err(_) if endpoint.node.is_some_and(|node| self.nodes.contains_key(&node)) => {
@@ -212,6 +243,11 @@ impl<'a> Health<'a> {
             0 => "has no living replica".to_owned(),
             count => format!("has lost its majority ({count} of {} replicas live)", voters.len()),
         };
+        let has_failed =
+            |node: &NodeId| group.replicas.get(node).is_some_and(|one| one.role == "failed");
+        if voters.iter().all(has_failed) && !voters.is_empty() {
+            return format!("{what}: it has failed on {}, see the log there", names(voters));
+        }
         format!(
             "{what}: bring {} back; only if that is impossible for good, see `eraftctl recover --help`",
             names(&away)
@@ -228,7 +264,10 @@ impl<'a> Health<'a> {
         };
         match own.role.as_str() {
             "failed" => {
-                return Some("has failed; that node's log says why, a restart may help".into());
+                return Some(
+                    "has failed; that node's log says why. A restart may help, else see docs/recovery.md"
+                        .into(),
+                );
             }
             "left-behind" => return Some("was left behind by a recovery of the group".into()),
             "starting" => return Some("is starting".into()),
@@ -248,9 +287,12 @@ impl<'a> Health<'a> {
         let lacks = leading.last.0.saturating_sub(progress.matched.0);
         // What is written but not applied has to be applied before it can lead.
         let lacks = lacks.max(leading.commit.0.saturating_sub(own.applied.0));
-        if let Some(percent) = progress.snapshot_percent {
+        let needs_snapshot = progress.snapshot_percent.is_some() || progress.state == "snapshot";
+        if needs_snapshot && self.nodes[&node].disk_low {
+            Some("has no room for a snapshot".into())
+        } else if let Some(percent) = progress.snapshot_percent {
             Some(format!("gets a snapshot ({percent} %)"))
-        } else if progress.state == "snapshot" {
+        } else if needs_snapshot {
             Some("waits for a snapshot".into())
         } else if lacks > PROMOTION_LAG_MAX {
             Some(format!("lacks {lacks} entries"))
@@ -282,6 +324,8 @@ impl<'a> Health<'a> {
     }
 
     fn obstacle(&self, group: &Group<'_>, node: NodeId) -> Option<String> {
+        const ONLY_THREE: &str =
+            "; only with three replicas does a group serve while one is stopped";
         let voters = group.voters();
         if !voters.contains(&node) {
             return None;
@@ -291,7 +335,7 @@ impl<'a> Health<'a> {
         }
         let others: Vec<NodeId> = voters.iter().filter(|one| **one != node).copied().collect();
         if others.is_empty() {
-            return Some("has no other replica".into());
+            return Some(format!("has no other replica{ONLY_THREE}"));
         }
         let weakness = |one: &NodeId| {
             Some((*one, self.weakness(group, *one).or_else(|| self.worse_disk(*one, node))?))
@@ -302,7 +346,7 @@ impl<'a> Health<'a> {
             let weak: Vec<String> =
                 weak.iter().map(|(one, why)| format!("the one on node {} {why}", one.0)).collect();
             let weak =
-                if weak.is_empty() { String::new() } else { format!(": {}", weak.join(", ")) };
+                if weak.is_empty() { ONLY_THREE.into() } else { format!(": {}", weak.join(", ")) };
             return Some(format!("would keep {sound} sound replicas, and needs {needed}{weak}"));
         }
         let is_sound = |one: &NodeId| !weak.iter().any(|(weak, _)| weak == one);
@@ -335,6 +379,11 @@ impl<'a> Health<'a> {
             None
         }
     }
+}
+
+/// Whether a node that was asked belongs to another cluster than the table.
+fn is_foreign(table: Option<&Table>, status: &NodeStatus) -> bool {
+    table.zip(status.cluster).is_some_and(|(table, cluster)| table.cluster != cluster)
 }
 
 /// A line for each problem; what many groups share is said once.

@@ -304,7 +304,7 @@ pub(crate) mod tests {
             },
         };
         let plan = InitPlan {
-            cluster: ClusterId([1; 16]),
+            cluster: ClusterId([7; 16]),
             hash_key: [0; 16],
             founders: vec![founder(1), founder(2), founder(3)],
             data_groups: 2,

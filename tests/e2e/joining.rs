@@ -4,6 +4,8 @@
 use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
+use crate::gate;
+use crate::membership::{everything_is_there, write};
 use crate::newcomer::{LIMIT, Newcomer, asked, ran, wait_for_table};
 use crate::outside;
 use crate::resp::Client;
@@ -89,4 +91,35 @@ fn a_fourth_node_joins_takes_over_a_place_and_goes_for_good() {
         !status.success() && log.contains("n3 was removed") && log.contains("a new id"),
         "{log}"
     );
+}
+
+/// Its settings name no other node, and `init` would make a second cluster.
+#[test]
+fn the_only_founder_finds_its_grown_cluster_with_an_empty_disk() {
+    let mut cluster = Cluster::start_wide(gate::half(), 1, 1);
+    write(&cluster, 1, 0..50);
+    let _others = [2, 3].map(|id| Newcomer::start(&cluster, id));
+    wait_for_table(&cluster, "the table has three nodes", |table| {
+        table["nodes"].as_array().is_some_and(|nodes| nodes.len() == 3)
+    });
+    let copy = |group| {
+        for node in ["2", "3"] {
+            ran(&cluster, &["--timeout", "60", "replica", "add", group, node, "--wait"]);
+        }
+    };
+    copy("1");
+    let half = asked(&cluster, &["status", "--check"]);
+    let said = outside::text(&half);
+    assert!(!half.status.success() && said.contains("replica add 0 NODE"), "{said}");
+    copy("0");
+
+    cluster.kill(1);
+    std::fs::remove_dir_all(cluster.folder.join("node-1").join("data")).expect("it can be removed");
+    cluster.revive(1);
+    let deadline = Instant::now() + LIMIT;
+    while !asked(&cluster, &["status", "--check"]).status.success() {
+        assert!(Instant::now() < deadline, "it is never well\n{}", cluster.node_logs());
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    everything_is_there(&cluster, 1, "w", 50);
 }

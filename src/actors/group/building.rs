@@ -64,7 +64,7 @@ impl Core {
 pub(super) enum BuildError {
     /// It may go better another time.
     Again(String),
-    /// It never will on this disk: the log does not hold what the replica has promised.
+    /// It never will with these settings.
     Final(String),
     /// The log has lost something. The disk by which the replica is known, as far as can be told.
     Forgotten(Incarnation),
@@ -154,8 +154,13 @@ pub(super) async fn build(seed: GroupSeed, generation: Generation) -> Result<Cor
     let sizes = std::mem::take(&mut recovered.sizes);
     let restored = restored(recovered, opened.applied.index, opened.membership.clone());
     let (line, voters) = (Line::of(&restored), restored.membership.voters.clone());
-    let mut raft =
-        Raft::new(config, restored).map_err(|error| BuildError::Final(error.to_string()))?;
+    let mut raft = Raft::new(config, restored).map_err(|error| match error {
+        raft::RestoreError::Config(_) => BuildError::Final(error.to_string()),
+        damage => {
+            tracing::error!(%group, "{damage}. Look after this disk");
+            BuildError::Forgotten(disk)
+        }
+    })?;
     if seed.preferred {
         // At birth, and after a start of the whole cluster, leads begin where they belong. A leader that
         // is there is heard long before this.

@@ -106,6 +106,13 @@ impl Birthplace {
         if self.founders.is_empty() {
             return Err("this node was started to join a cluster (--join), not to found one".into());
         }
+        if let Some(dialler) = self.shared.life.dialler().filter(|_| self.home.cluster().is_none())
+        {
+            return Err(format!(
+                "the node at {dialler} knows this one as part of its cluster, which takes it back by itself; \
+                 for a new cluster stop the nodes of the old one, and restart this one"
+            ));
+        }
         let others: Vec<NodeId> =
             self.founders.iter().copied().filter(|node| *node != self.shared.node).collect();
         let mut identities = self.ask(&others, &PeerMessage::Identify, |_| true).await?;

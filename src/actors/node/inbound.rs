@@ -29,6 +29,7 @@ use crate::shard::{Table, TableStamp};
 use actix::Addr;
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, OnceLock};
 
@@ -364,6 +365,13 @@ impl Inbound for NodeInbound {
         }
         if !self.shared.life.dismissed.swap(true, Relaxed) {
             tracing::error!(%peer, "a peer says that {DISMISSED}");
+        }
+    }
+
+    fn dialled(&self, hello: &Hello, mut address: SocketAddr) {
+        if hello.cluster.is_some() && hello.to == Some(self.shared.node) {
+            address.set_ip(address.ip().to_canonical());
+            self.shared.life.set_dialler(address);
         }
     }
 

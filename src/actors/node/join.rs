@@ -3,6 +3,8 @@
 //!
 //! Its certificate is its ticket: the cluster takes whoever the cluster's authority has named, under that name only.
 //! Asked again, after a restart half way, the same disk is the same node.
+//!
+//! A founder that has lost its disk may know none of the nodes that its cluster has by now. It asks those that dial it.
 
 use super::birth::Birthplace;
 use crate::actors::poller::PollerMessage;
@@ -21,32 +23,35 @@ const PATIENCE: Duration = Duration::from_secs(5);
 /// Between two questions.
 const AGAIN: Duration = Duration::from_millis(500);
 
-/// Asks until this node belongs to a cluster. What the cluster refuses for good is told to `fatal`.
+/// Asks until this node belongs to a cluster. What one that was `given` refuses for good is told to `fatal`.
 pub(super) async fn join(
     birthplace: Arc<Birthplace>,
     identity: watch::Receiver<Identity>,
-    addresses: Vec<String>,
+    given: Vec<String>,
     fatal: mpsc::UnboundedSender<String>,
 ) {
     let mut told = String::new();
-    for address in addresses.iter().cycle() {
-        if birthplace.identity().cluster.is_some() {
-            return;
-        }
+    let mut addresses = given.iter().cycle();
+    while birthplace.identity().cluster.is_none() {
+        let dialler = || birthplace.shared.life.dialler().map(|address| address.to_string());
+        let Some(address) = addresses.next().cloned().or_else(dialler) else {
+            tokio::time::sleep(AGAIN).await;
+            continue;
+        };
         let identity = identity.borrow().clone();
-        match ask(&birthplace, &identity, address).await {
+        match ask(&birthplace, &identity, &address).await {
             Ok(()) => {}
-            Err(Trouble::Final(why)) => {
+            Err(Trouble::Final(why)) if !given.is_empty() => {
                 // Nobody listening: the node is stopping already.
                 let _ =
                     fatal.send(format!("the cluster at {address} does not take this node: {why}"));
                 return;
             }
-            Err(Trouble::Again(why)) if why != told => {
+            Err(Trouble::Again(why) | Trouble::Final(why)) if why != told => {
                 tracing::warn!(address, "not part of the cluster yet: {why}");
                 told = why;
             }
-            Err(Trouble::Again(_)) => {}
+            Err(_) => {}
         }
         tokio::time::sleep(AGAIN).await;
     }

@@ -15,7 +15,7 @@ use crate::actors::identity::Kinship;
 use crate::actors::shared::Shared;
 use crate::ids::{GroupId, Incarnation, NodeId};
 use crate::net::http::Readiness;
-use crate::net::message::DISMISSED;
+use crate::net::message::{DISMISSED, NO_CLUSTER};
 use crate::raft::quorum::majority;
 use crate::shard::Table;
 use crate::time::MonoMillis;
@@ -38,6 +38,10 @@ enum State {
     Behind,
     /// It counts for nothing until its group has let it in anew.
     Silent,
+    /// The same, because its disk has forgotten something.
+    Damaged,
+    /// The same, and its group has no other replica.
+    OnlyDamaged,
     /// Its group has gone on without what was committed here.
     Contradicted,
     /// It was given up.
@@ -50,7 +54,7 @@ struct Seen<'a> {
     now: MonoMillis,
     node: NodeId,
     disk: Incarnation,
-    /// It was told with whom to found a cluster, not whom to join.
+    /// It was told with whom to found a cluster, not whom to join, and no cluster has dialled it.
     founds: bool,
     table: Option<&'a Table>,
     /// The replicas here.
@@ -75,9 +79,7 @@ impl Doorkeeper {
             match (seen.founds, seen.now.0 < PATIENCE_MILLIS) {
                 (false, _) => readiness.reasons.push("waits until the cluster takes it in".into()),
                 (true, true) => readiness.reasons.push("has just started, and looks around".into()),
-                (true, false) => {
-                    readiness.notes.push("not initialised: run 'eraftctl init'".into())
-                }
+                (true, false) => readiness.notes.push(format!("not initialised: it {NO_CLUSTER}")),
             }
             return readiness;
         };
@@ -97,8 +99,11 @@ impl Doorkeeper {
         let mut alone = Vec::new();
         for group in &table.groups_on(seen.node).collect::<BTreeSet<_>>() | &seen.members {
             let state = seen.replicas.get(&group).copied().unwrap_or(State::Behind);
+            let is_only = table.groups.get(&group).is_some_and(|it| it.replicas == [seen.node]);
+            let is_last = is_only && state == State::Damaged && !(seen.is_led)(group);
+            let state = if is_last { State::OnlyDamaged } else { state };
             let is_fresh = state == State::Fresh;
-            let is_lost = matches!(state, State::Contradicted | State::Failed);
+            let is_lost = matches!(state, State::Contradicted | State::Failed | State::OnlyDamaged);
             if is_fresh || (!is_lost && !self.may_be_helped(group, seen)) {
                 self.led.remove(&group);
                 alone.extend((!is_fresh).then_some(group));
@@ -110,8 +115,11 @@ impl Doorkeeper {
             let why = match state {
                 State::Fresh => continue,
                 State::Behind => "the replica here has not caught up yet",
-                State::Silent => {
+                State::Silent | State::Damaged => {
                     "the replica here counts for nothing until its group lets it in anew"
+                }
+                State::OnlyDamaged => {
+                    "the only replica is damaged: keep this directory, and restore a backup into a new cluster"
                 }
                 State::Contradicted => {
                     "the group's leader lacks what is committed here: see the log of this node"
@@ -152,8 +160,10 @@ fn may_belong(board: &Board) -> bool {
 
 fn state(board: &Board, now: MonoMillis) -> State {
     let contradicted = board.contradicted.load(Relaxed);
-    if board.forgotten.load(Relaxed) || board.left_behind.load(Relaxed) {
+    if board.left_behind.load(Relaxed) {
         State::Silent
+    } else if board.forgotten.load(Relaxed) {
+        State::Damaged
     } else if board.failed.load(Relaxed) {
         State::Failed
     } else if contradicted != 0 && now.since(MonoMillis(contradicted)) < PATIENCE_MILLIS {
@@ -191,7 +201,7 @@ pub(super) fn judge(
             now,
             node,
             disk,
-            founds,
+            founds: founds && shared.life.dialler().is_none(),
             table,
             replicas: boards.iter().map(|(group, board)| (*group, state(board, now))).collect(),
             members: boards.iter().filter(|it| may_belong(it.1)).map(|it| *it.0).collect(),
@@ -284,7 +294,7 @@ mod tests {
     fn groups_that_lack_others_do_not_keep_those_others_from_starting() {
         let (table, mut doorkeeper) = (table(), Doorkeeper::default());
         let table = Some(&table);
-        for state in [State::Behind, State::Silent] {
+        for state in [State::Behind, State::Silent, State::Damaged] {
             let states = [state; 2];
             assert!(!is_ready(&mut doorkeeper, &seen(1, table, states, false)), "{state:?}");
             assert!(is_ready(&mut doorkeeper, &seen(LATER, table, states, false)), "{state:?}");
@@ -298,6 +308,14 @@ mod tests {
             let seen = seen(9 * LATER, table, states, false);
             assert!(!is_ready(&mut doorkeeper, &seen), "{state:?}: nobody can help it");
         }
+    }
+
+    #[test]
+    fn the_only_replica_is_not_waited_for_when_it_is_damaged() {
+        let (mut table, mut doorkeeper) = (table(), Doorkeeper::default());
+        table.groups.get_mut(&GroupId(1)).unwrap().replicas = vec![NodeId(1)];
+        let seen = seen(LATER, Some(&table), [State::Fresh, State::Damaged], false);
+        assert!(doorkeeper.judge(&seen).reasons[0].starts_with("g1: the only replica is damaged"));
     }
 
     #[test]

@@ -233,9 +233,7 @@ async fn start(
     let peers = settings.cluster.iter().filter(|(peer, _)| **peer != node);
     let given = peers.map(|(_, address)| address.clone()).collect();
     actix_rt::spawn(address::tell(birthplace.clone(), identity.clone(), given));
-    if !settings.join.is_empty() {
-        actix_rt::spawn(join(birthplace, identity, settings.join, fatal));
-    }
+    actix_rt::spawn(join(birthplace, identity, settings.join, fatal));
     GcWorker::start_here(GcSeed {
         shared: shared.clone(),
         apply: threads.apply.clone(),

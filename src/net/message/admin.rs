@@ -239,6 +239,10 @@ pub enum TableAnswer {
 pub const DISMISSED: &str =
     "this node was removed, or its disk was replaced by another one: stop this process";
 
+/// What is said of a node without a cluster. It may have lost its disk, and `init` would make a second one.
+pub const NO_CLUSTER: &str = "belongs to no cluster yet. If it had one, start that cluster's other nodes; only a new \
+                              cluster needs `eraftctl init`";
+
 /// One node's view of itself.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct NodeStatus {

@@ -11,7 +11,7 @@ mod vitals;
 
 pub use admin::{
     AdminRequest, AdminResponse, Comparison, DISMISSED, GroupStatus, MemberSeen, MoveProgress,
-    NodeStatus, RecoveryReport, ReplicaProgress, SavedPiece, SavedPlan, SecretaryState,
+    NO_CLUSTER, NodeStatus, RecoveryReport, ReplicaProgress, SavedPiece, SavedPlan, SecretaryState,
     TableAnswer,
 };
 pub use peer::{

@@ -349,7 +349,10 @@ fn hand_over(shared: &Shared, greeted: Greeted) -> Result<(), CloseReason> {
         CloseReason::new(CloseCode::UnknownNode, text)
     };
     let entry = shared.peers().get(&id).map(|entry| (entry.handle.clone(), entry.accepted.clone()));
-    let (handle, accepted) = entry.ok_or_else(unknown)?;
+    let Some((handle, accepted)) = entry else {
+        shared.common.inbound.dialled(&greeted.hello, greeted.connection.remote_address());
+        return Err(unknown());
+    };
     if matches!(shared.common.me.role, Role::Node(me) if me < id) {
         // It has knocked.
         handle.whereabouts().see(&shared.common, id, &greeted);

@@ -52,6 +52,9 @@ pub trait Inbound: Send + Sync + 'static {
     /// A peer says that this node, or its disk, belongs to the cluster no more; perhaps that it is barred for ever.
     fn dismissed(&self, _peer: NodeId, _is_barred: bool) {}
 
+    /// A node that is no peer of this one has dialled it from there, and is refused.
+    fn dialled(&self, _hello: &Hello, _address: SocketAddr) {}
+
     /// The connection is gone, and with it what was queued for it.
     fn disconnected(&self, peer: NodeId, reason: &str);
 

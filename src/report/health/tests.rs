@@ -216,3 +216,40 @@ fn a_failed_replica_is_told_also_without_a_table() {
         "{shown:?}"
     );
 }
+
+#[test]
+fn a_node_of_another_cluster_is_named_and_speaks_for_no_group() {
+    let mut said = whole();
+    status(&mut said, 3).cluster = Some(crate::ids::ClusterId([9; 16]));
+    status(&mut said, 3).groups[1] = GroupStatus { term: Term(9), ..replica(1, "leader") };
+    let shown = problems(&said);
+    assert!(shown.len() == 1 && shown[0].starts_with("node 3: belongs to another"), "{shown:?}");
+    assert_eq!(can_stop(&said), [false, false, true]);
+}
+
+#[test]
+fn a_leader_that_was_not_asked_is_not_taken_for_lost() {
+    let mut said = whole().split_off(2);
+    assert_eq!(Health::new(None, &said).problems(), []);
+    status(&mut said, 1).connected.clear();
+    assert_eq!(Health::new(None, &said).problems().len(), 3);
+}
+
+#[test]
+fn the_config_group_needs_as_many_replicas_as_the_data() {
+    let mut table = cluster();
+    table.groups.get_mut(&GroupId::CONFIG).unwrap().replicas.pop();
+    let shown = lines(&Health::new(Some(&table), &whole()).problems());
+    assert!(shown.len() == 1 && shown[0].starts_with("group 0: has fewer replicas"), "{shown:?}");
+    table.groups.values_mut().for_each(|info| info.replicas.truncate(2));
+    assert_eq!(Health::new(Some(&table), &whole()).problems(), []);
+}
+
+#[test]
+fn who_runs_is_not_to_be_brought_back() {
+    let mut said = whole();
+    (1..=3).for_each(|node| status(&mut said, node).groups[1].role = "failed".into());
+    let wanted =
+        "group 1: has no living replica: it has failed on nodes 1, 2, 3, see the log there";
+    assert_eq!(problems(&said), [wanted]);
+}
