@@ -101,7 +101,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The disk of {{ $labels.instance }} keeps its groups waiting."
-          description: "See what else uses it, or drain the node."
+          description: "See what else uses it, or drain the node if there is a spare one."
 
       - alert: EraftCertificateEnds
         expr: min by (job, instance, file) (eraft_certificate_days_left and eraft_certificate_due == 1) < 14

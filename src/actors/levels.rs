@@ -6,6 +6,7 @@ use crate::actors::config;
 use crate::actors::router::Router;
 use crate::actors::shared::Shared;
 use crate::ids::{GroupId, NodeId};
+use crate::net::message::NO_CLUSTER;
 use crate::shard::{Author, ConfigCommand, ConfigReply, ConfigRequest, LEVEL_NEWEST, protocol_of};
 use std::collections::BTreeSet;
 
@@ -32,7 +33,7 @@ pub(super) async fn raise(
             }
         });
     }
-    let routing = shared.routing().ok_or("there is no cluster yet: run `eraftctl init`")?;
+    let routing = shared.routing().ok_or_else(|| format!("this node {NO_CLUSTER}"))?;
     let from = routing.table().feature_level;
     if from >= LEVEL_NEWEST {
         return Ok((from, from));

@@ -30,7 +30,7 @@ pub(super) fn begin_anew(shared: &Arc<Shared>, log: &LogHandle, past: Reach) {
     tracing::error!(
         "the data directory is older than what this node said of it: it was put back from an old copy, or the \
          disk has lost what it had synced. Nothing in it counts; the groups let the replicas here in anew and \
-         give them all data again"
+         give them all data again. For a group without other replicas see docs/recovery.md"
     );
     let done = shared.clone();
     log.distrust(past, move |reach| done.ages().begin_anew(reach));

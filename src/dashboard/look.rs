@@ -2,7 +2,7 @@
 
 use super::answer::Refusal;
 use crate::ids::{GroupId, NodeId};
-use crate::net::message::Vitals;
+use crate::net::message::{NO_CLUSTER, Vitals};
 use crate::report::document::Document;
 use crate::report::health::Health;
 use crate::report::said::Said;
@@ -37,8 +37,7 @@ impl Look {
     }
 
     pub(super) fn table(&self) -> Result<&Table, Refusal> {
-        let why = "this node belongs to no cluster yet; make one with `eraftctl init`";
-        self.table.as_deref().ok_or_else(|| Refusal::unavailable(why))
+        self.table.as_deref().ok_or_else(|| Refusal::unavailable(format!("this node {NO_CLUSTER}")))
     }
 
     /// How many buckets each group owns, by the table: a dead group cannot tell.

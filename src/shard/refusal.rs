@@ -95,7 +95,8 @@ pub enum ConfigRefusal {
     /// There are not so many nodes that may hold a replica.
     #[error(
         "{wanted} replicas of {group} need as many nodes, of which there are {there} (those being drained do \
-         not count); add nodes first (`eraftctl node add`), or ask for fewer replicas"
+         not count); add nodes first (`eraftctl node add`), or ask for fewer replicas (of a group that is \
+         there: `eraftctl replica remove`)"
     )]
     TooFewNodes {
         /// The group.

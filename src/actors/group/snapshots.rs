@@ -117,8 +117,8 @@ impl GroupActor {
             if let Some(unsaid) = self.snapshots_without_room.again() {
                 tracing::warn!(
                     group = %self.seed.group, unsaid,
-                    "no room for a snapshot, which is stored beside the rows that it replaces. Make room, or \
-                     start this node with an empty data directory"
+                    "no room for a snapshot, which is stored beside the rows that it replaces. Make room. If \
+                     `eraftctl node can-stop` says yes of this node, an empty data directory will do too"
                 );
             }
             return self.abandon_snapshots();

@@ -47,8 +47,8 @@ impl Storage {
         if !exists.map_err(|error| error.to_string())? && home.cluster().is_some() {
             return Err(format!(
                 "the log in {} is gone, but this node belongs to a cluster: it has forgotten what it \
-                 promised. Bring the log back, or start this node with an empty data directory: then the \
-                 cluster takes it back and gives it all data again",
+                 promised. Bring the log back. Or, if other nodes have all its groups, start it with an empty data \
+                 directory: then the cluster takes it back and gives it all data again",
                 home.log_dir().display()
             ));
         }

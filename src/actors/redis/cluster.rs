@@ -122,7 +122,9 @@ fn down(text: &str) -> ReplyError {
 }
 
 pub(super) fn uninitialised() -> ReplyError {
-    down("the cluster is not initialised; run 'eraftctl init'")
+    down(
+        "the cluster is not initialised, or this node is not yet part of it; see 'eraftctl status'",
+    )
 }
 
 /// The view, or the error that there is none.

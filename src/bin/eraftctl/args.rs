@@ -151,7 +151,7 @@ pub(crate) enum Command {
     /// Lets one replica of a group go on alone that has lost its majority for good.
     ///
     /// Without --confirm it changes nothing: it shows what that replica has, what may
-    /// be lost, and a token. With the token it is done. Stop or wipe the other nodes'
+    /// be lost, and a token. With the token it is done. Stop the nodes of the other
     /// replicas first. If group 0 has lost its majority too, it comes first.
     #[command(verbatim_doc_comment)]
     Recover(Recover),

@@ -182,7 +182,8 @@ async fn has_keys(reach: &Reach) -> bool {
 /// What the Redis deletes from now on would stay here, so `--replace` is not enough.
 fn broken_off(trouble: Trouble) -> Trouble {
     Trouble::new(format!(
-        "{trouble}. To begin anew, remove what was imported (FLUSHALL, if that is all) and import again"
+        "{trouble}. If that Redis still has its data, remove what was imported (FLUSHALL, if that is all) and \
+         import again; if not, keep this: it may be the last copy"
     ))
 }
 

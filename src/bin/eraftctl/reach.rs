@@ -5,7 +5,7 @@ use crate::global::Global;
 use eraft::client::{Client, ClientOptions};
 use eraft::codec;
 use eraft::ids::NodeId;
-use eraft::net::message::{AdminRequest, AdminResponse, NodeStatus, TableAnswer};
+use eraft::net::message::{AdminRequest, AdminResponse, NO_CLUSTER, NodeStatus, TableAnswer};
 use eraft::net::quic;
 use eraft::net::tls::{Identity, Role};
 pub(crate) use eraft::report::said::{Endpoint, Said};
@@ -76,10 +76,7 @@ impl Reach {
         // Nodes without a cluster would let everything wait until the time is over.
         match client.ask(&AdminRequest::Status).await? {
             AdminResponse::Status(status) if status.cluster.is_none() => {
-                Err(Trouble::new(format!(
-                    "node {} belongs to no cluster yet; make one with `eraftctl init`",
-                    status.node.0
-                )))
+                Err(Trouble::new(format!("node {} {NO_CLUSTER}", status.node.0)))
             }
             _ => Ok(client),
         }
@@ -158,9 +155,7 @@ async fn status(
 pub(crate) async fn newest(client: &Client) -> Result<Table, Trouble> {
     match client.table(None).await? {
         TableAnswer::Found(table) => Ok(*table),
-        TableAnswer::NoSuchVersion { .. } => {
-            Err(Trouble::new("there is no cluster yet; make one with `eraftctl init`"))
-        }
+        TableAnswer::NoSuchVersion { .. } => Err(Trouble::new(format!("the node {NO_CLUSTER}"))),
     }
 }
 

@@ -110,9 +110,9 @@ fn text(report: &RecoveryReport) -> String {
         node.0
     ));
     lines.push(
-        "If any of them can be brought back with its disk, do that instead. Else stop them, or wipe their\n\
-         disks, before you go on: a majority of them that comes back and is reached by clients, but not by\n\
-         this node, could serve a second group of the same name."
+        "If any of them can be brought back with its disk, do that instead. Else stop them before you go\n\
+         on: a majority of them that comes back and is reached by clients, but not by this node, could serve\n\
+         a second group of the same name. Wipe a disk only if no other group needs it."
             .into(),
     );
     lines.push(

@@ -5,6 +5,7 @@
 use crate::answer::{Answer, Trouble, print, print_json, say};
 use crate::look::look;
 use crate::reach::Reach;
+use eraft::net::message::NO_CLUSTER;
 use eraft::report::status::document;
 use eraft::report::table;
 
@@ -18,9 +19,11 @@ pub(crate) async fn run(reach: &Reach, check: bool) -> Result<Answer, Trouble> {
         print(table::status(&document))?;
     }
     if document.cluster.is_none() {
-        say("these nodes are no cluster yet; make one with `eraftctl init`");
+        say(&format!("each of these nodes {NO_CLUSTER}"));
     } else if let Err(why) = &seen.table {
-        say(&format!("groups of which no replica answers may be missing: {why}"));
+        say(&format!(
+            "only the nodes that were named are asked, and groups of which no replica answers may be missing: {why}"
+        ));
     }
     let is_well = document.problems.is_empty() && seen.table.is_ok();
     Ok(Answer::of(document.cluster.is_some() && (is_well || !check)))

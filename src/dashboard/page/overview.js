@@ -29,7 +29,7 @@ export function overview() {
 /** A tone, a headline and a sentence. */
 export function verdict() {
   const { groups, overview: { cluster, config, nodes, problems, removed, untold } } = state;
-  if (!cluster) return ["warn", "No cluster yet", "Form one with: eraftctl init"];
+  if (!cluster) return ["warn", "No cluster yet", "If it had one, start the other nodes. A new one: eraftctl init"];
   if (config === null) return ["warn", "Starting", "This node has no config table yet."];
   if (removed) {
     return ["bad", "This node belongs to the cluster no more", "Open the page of another one."];

@@ -47,7 +47,9 @@ pub enum IssueError {
         source: io::Error,
     },
     /// The authority is missing.
-    #[error("{0} is missing: make the cluster's authority first (`eraftctl cert init`)")]
+    #[error(
+        "{0} is missing: name the folder that `eraftctl cert init` made; only a new cluster needs a new one"
+    )]
     NoAuthority(PathBuf),
     /// A key cannot be read.
     #[error(transparent)]

@@ -51,7 +51,8 @@ pub enum HomeError {
     },
     /// A file in it makes no sense.
     #[error(
-        "{path} is damaged ({error}); restore it, or give this node an empty directory and a new id"
+        "{path} is damaged ({error}); restore it. Only if other nodes have a majority of each of this node's groups, \
+         an empty data directory will do too"
     )]
     Damaged {
         /// The file.

@@ -134,7 +134,7 @@ impl GroupActor {
                         %group, unsaid,
                         "the group has gone on without writes that it had acknowledged: {alarm}. This replica \
                          keeps them, and cannot follow. Either bring back a node that has them too; or give them \
-                         up: start this node with an empty data directory"
+                         up: start this node with an empty data directory, once `eraftctl node can-stop` says yes"
                     );
                 }
             }

@@ -85,7 +85,7 @@ impl Connection {
         let why = match self.shared.routing() {
             _ if self.shared.is_dismissed() => DISMISSED,
             None => {
-                "the cluster is not initialised, or this node is not yet part of it; see 'eraftctl init'"
+                "the cluster is not initialised, or this node is not yet part of it; see 'eraftctl status'"
             }
             Some(_) => {
                 "this node has not heard from the others who may log in; see 'eraftctl status'"
