@@ -16,7 +16,7 @@ use eraft::report::goal::Goal;
 use eraft::report::plan::Document;
 use eraft::report::said::everyone;
 use eraft::report::{count, room};
-use eraft::shard::{ConfigCommand, ConfigRefusal, ConfigReply, NodeInfo, Pair, Table};
+use eraft::shard::{ConfigCommand, ConfigRefusal, ConfigReply, GroupInfo, NodeInfo, Pair, Table};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -208,25 +208,19 @@ async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answ
             Err(refusal) => return refused(reach, &refusal),
         };
         let mut document = Document::new(&before, &after, dry_run);
-        let places = after.groups.iter().any(|(group, info)| {
-            before.groups.get(group).is_none_or(|was| was.replicas != info.replicas)
-        });
+        let warnings = disk_warnings(reach, &before, &after).await;
         if dry_run {
             // A plan without numbers is a plan still.
             let _ =
                 timeout(COUNT.min(reach.timeout / 2), count(reach, &client, &mut document)).await;
             print_document(reach, &document)?;
-            if places {
-                warn_of_disks(reach, &after).await;
-            }
+            warnings.iter().for_each(|warning| say(warning));
             return Ok(Answer::Yes);
         }
         match send(&client, &command).await? {
             Sent::So { version, .. } => {
                 document.version = version.0;
-                if places {
-                    warn_of_disks(reach, &after).await;
-                }
+                warnings.iter().for_each(|warning| say(warning));
                 break (document, Goal::new(&command, &before, &after));
             }
             Sent::Refused(ConfigRefusal::Stale { .. }) if plans < PLANS_MAX => plans += 1,
@@ -246,11 +240,17 @@ async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answ
     Ok(Answer::Yes)
 }
 
-/// Says where the replicas of this table have no room, as far as the nodes tell at once.
-pub(crate) async fn warn_of_disks(reach: &Reach, table: &Table) {
+/// Where a change puts replicas without room, as far as the nodes tell at once. To be asked before it is sent: a
+/// replica may be gone a moment later.
+pub(crate) async fn disk_warnings(reach: &Reach, before: &Table, after: &Table) -> Vec<String> {
+    let is_placed_anew = |(group, info): (_, &GroupInfo)| {
+        before.groups.get(group).is_none_or(|was| was.replicas != info.replicas)
+    };
+    if !after.groups.iter().any(is_placed_anew) {
+        return Vec::new();
+    }
     let deadline = Instant::now() + DISKS.min(reach.timeout / 4);
-    let said = reach.statuses(everyone(&reach.endpoints, table), deadline).await;
-    room::warnings(table, &said).iter().for_each(|warning| say(warning));
+    room::warnings(after, &reach.statuses(everyone(&reach.endpoints, after), deadline).await)
 }
 
 fn print_document(reach: &Reach, document: &Document) -> Result<(), Trouble> {

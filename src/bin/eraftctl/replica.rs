@@ -1,7 +1,7 @@
 //! `replica add` and `replica remove`: change what the config table wishes, and wait, if asked to, until the
 //! group's leader has brought it about.
 
-use crate::answer::{Answer, Trouble, print, print_json};
+use crate::answer::{Answer, Trouble, print, print_json, say};
 use crate::change::{self, Sent};
 use crate::reach::{Reach, newest, refused};
 use eraft::report::replica::{Wished, is_so};
@@ -20,18 +20,18 @@ pub(crate) async fn run(reach: &Reach, wished: Wished) -> Result<Answer, Trouble
     let deadline = Instant::now() + reach.timeout;
     let command = ConfigCommand::Replica { group, node, wanted };
     let client = reach.client().await?;
+    let before = newest(&client).await?;
+    let warnings = match before.after(&command) {
+        Ok(after) => change::disk_warnings(reach, &before, &after).await,
+        Err(_) => Vec::new(),
+    };
     let (version, changed) = match change::send(&client, &command).await? {
         Sent::So { version, new } => (version, new),
         Sent::Refused(refusal) => return refused(reach, &refusal),
     };
-    // The wish is in the table already, whatever becomes of this question.
-    let table = newest(&client).await.ok();
-    if let Some(table) = &table {
-        change::warn_of_disks(reach, table).await;
-    }
+    warnings.iter().for_each(|warning| say(warning));
     // The leader may be on a node that was not named.
-    let nodes =
-        table.map_or_else(|| reach.endpoints.clone(), |table| everyone(&reach.endpoints, &table));
+    let nodes = everyone(&reach.endpoints, &before);
     let mut done = false;
     while wait && !done {
         let said = reach.statuses(nodes.clone(), deadline).await;
