@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::cluster::Cluster;
 use crate::counting::{COUNTERS, Tally, check, count, nobody_saw_an_error};
 use crate::moves::adds_up;
-use crate::newcomer::{LIMIT, Newcomer, ran, wait_for_table};
+use crate::newcomer::{LIMIT, Newcomer, ran, wait_for_nodes};
 use crate::nodes::Nodes;
 use crate::outside;
 use crate::scale;
@@ -31,9 +31,7 @@ fn done(nodes: &Nodes, words: &[&str]) -> Value {
 /// A node comes with an empty disk, and the table knows it.
 fn comes(nodes: &Nodes, id: u16, count: usize) -> Newcomer {
     let newcomer = Newcomer::start(nodes, id);
-    wait_for_table(nodes, "the table has the new node", |table| {
-        table["nodes"].as_array().is_some_and(|nodes| nodes.len() == count)
-    });
+    wait_for_nodes(nodes, count);
     newcomer
 }
 

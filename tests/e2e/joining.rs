@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use crate::cluster::Cluster;
 use crate::gate;
 use crate::membership::{everything_is_there, write};
-use crate::newcomer::{LIMIT, Newcomer, asked, ran, wait_for_table};
+use crate::newcomer::{LIMIT, Newcomer, asked, ran, wait_for_nodes};
 use crate::outside;
 use crate::resp::Client;
 use crate::talk::{eventually, says};
@@ -19,9 +19,7 @@ fn a_fourth_node_joins_takes_over_a_place_and_goes_for_good() {
         assert!(client.command(&["SET", &format!("join:{n}"), &n.to_string()]).is_ok());
     }
     let mut fourth = Newcomer::start(&cluster, 4);
-    wait_for_table(&cluster, "the table has four nodes", |table| {
-        table["nodes"].as_array().is_some_and(|nodes| nodes.len() == 4)
-    });
+    wait_for_nodes(&cluster, 4);
     // It serves the whole keyspace, and holds nothing of it.
     let deadline = Instant::now() + LIMIT;
     while fourth.client().command(&["GET", "join:7"]).is_error() {
@@ -99,9 +97,7 @@ fn the_only_founder_finds_its_grown_cluster_with_an_empty_disk() {
     let mut cluster = Cluster::start_wide(gate::half(), 1, 1);
     write(&cluster, 1, 0..50);
     let _others = [2, 3].map(|id| Newcomer::start(&cluster, id));
-    wait_for_table(&cluster, "the table has three nodes", |table| {
-        table["nodes"].as_array().is_some_and(|nodes| nodes.len() == 3)
-    });
+    wait_for_nodes(&cluster, 3);
     let copy = |group| {
         for node in ["2", "3"] {
             ran(&cluster, &["--timeout", "60", "replica", "add", group, node, "--wait"]);

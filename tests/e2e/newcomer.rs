@@ -119,6 +119,13 @@ pub(crate) fn ran(nodes: &Nodes, args: &[&str]) -> Value {
     serde_json::from_slice(&output.stdout).expect("one document")
 }
 
+/// Waits until the table has so many nodes.
+pub(crate) fn wait_for_nodes(nodes: &Nodes, count: usize) {
+    wait_for_table(nodes, &format!("the table has {count} nodes"), |table| {
+        table["nodes"].as_array().is_some_and(|nodes| nodes.len() == count)
+    });
+}
+
 /// Waits until the table satisfies.
 pub(crate) fn wait_for_table(nodes: &Nodes, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
     let deadline = Instant::now() + LIMIT;
