@@ -2,7 +2,6 @@
 //! and hash fits 64. Keyed, so that nobody can choose keys that all fall together.
 
 use siphasher::sip::SipHasher13;
-use std::hash::Hasher;
 
 /// Bits of the hash.
 pub const HASH_BITS: u32 = 48;
@@ -10,9 +9,7 @@ pub const HASH_BITS: u32 = 48;
 /// The hash of a key under the cluster's hash key; below 2^48.
 #[must_use]
 pub fn key_hash(hash_key: &[u8; 16], key: &[u8]) -> u64 {
-    let mut hasher = SipHasher13::new_with_key(hash_key);
-    hasher.write(key);
-    hasher.finish() >> (64 - HASH_BITS)
+    SipHasher13::new_with_key(hash_key).hash(key) >> (64 - HASH_BITS)
 }
 
 #[cfg(test)]

@@ -161,7 +161,7 @@ impl Sessions {
             return Verdict::Refuse(ReplyError::not_done(why));
         }
         let session = self.sessions.get(&request.client);
-        if let Some(kept) = session.and_then(|session| session.replies.get(&request.sequence)) {
+        if let Some(kept) = session.and_then(|session| session.reply_to(request.sequence)) {
             return Verdict::Again(kept.reply.clone());
         }
         let low = session.map_or(0, |session| session.low).max(request.lowest_unanswered);
@@ -289,6 +289,12 @@ impl Sessions {
 }
 
 impl Session {
+    fn reply_to(&self, sequence: u64) -> Option<&Kept> {
+        // Nearly all requests are newer than the last, which is found without a search.
+        self.replies.last_key_value().filter(|(last, _)| **last >= sequence)?;
+        self.replies.get(&sequence)
+    }
+
     /// Replies left, and bytes given back, once everything below `low` is forgotten.
     fn acknowledged_by(&self, low: u64) -> (u64, u64) {
         let all = (self.replies.len() as u64, 0);

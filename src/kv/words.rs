@@ -4,7 +4,7 @@
 use super::answer::Fault;
 use super::keys::NoKeys;
 use super::reply::ReplyError;
-use super::spec::{Spec, flag, lookup, lookup_subcommand};
+use super::spec::{KeySpec, Spec, flag, lookup, lookup_subcommand};
 use super::types::{
     awaited, patience, postpone_fields, postpone_restored, reading_patience, wanted_by_reader,
 };
@@ -181,7 +181,25 @@ impl Words {
         &'a self,
         is_wanted: &mut dyn FnMut(&'a Bytes) -> bool,
     ) -> bool {
-        self.keys().any(is_wanted)
+        match self.only_key() {
+            Some(key) => is_wanted(key),
+            None => self.keys().any(is_wanted),
+        }
+    }
+
+    pub(in crate::kv) fn has_several_keys(&self) -> bool {
+        self.only_key().is_none() && self.keys().nth(1).is_some()
+    }
+
+    /// Its key, if the command always has one, at the same place: most do, and it is asked for at each step.
+    #[inline]
+    fn only_key(&self) -> Option<&Bytes> {
+        match self.spec.keys {
+            [KeySpec { first, last: 0, is_counted: false, behind: None, .. }] => {
+                self.words.get(usize::from(*first))
+            }
+            _ => None,
+        }
     }
 
     /// The same to change them.

@@ -23,6 +23,8 @@ use std::rc::Rc;
 const METAS_MAX: usize = 100;
 /// So much of a text is shown in errors about it.
 const SHOWN_CHARS: usize = 42;
+/// Enough for a short script.
+const REGISTERS_USUAL: usize = 32;
 /// Steps that are counted at a time.
 const STEPS: u64 = 1_000;
 
@@ -101,7 +103,7 @@ impl<'h> Vm<'h> {
             globals: Table::new(&meter)?,
             meter,
             name,
-            stack: Vec::new(),
+            stack: Vec::with_capacity(REGISTERS_USUAL),
             frames: Vec::new(),
             open: 0,
             at: 0,

@@ -7,6 +7,7 @@ use crate::database;
 use crate::ids::Bucket;
 use crate::limits::BUCKETS;
 use crc::{CRC_16_XMODEM, Crc, Table};
+use memchr::memchr;
 
 /// Takes 16 bytes at a time: a key's bucket is computed at several steps of its way.
 static CRC16: Crc<u16, Table<16>> = Crc::<u16, Table<16>>::new(&CRC_16_XMODEM);
@@ -24,11 +25,11 @@ pub fn bucket_of(key: &[u8]) -> Bucket {
 
 /// The bytes of `key` that decide its bucket.
 fn hashed_part(key: &[u8]) -> &[u8] {
-    let Some(open) = key.iter().position(|&byte| byte == b'{') else {
+    let Some(open) = memchr(b'{', key) else {
         return key;
     };
     let after = &key[open + 1..];
-    match after.iter().position(|&byte| byte == b'}') {
+    match memchr(b'}', after) {
         None | Some(0) => key,
         Some(close) => &after[..close],
     }

@@ -171,7 +171,7 @@ impl Command {
     #[must_use]
     pub fn has_several_keys(&self) -> bool {
         match self {
-            Self::Words(words) | Self::Within { words, .. } => words.keys().nth(1).is_some(),
+            Self::Words(words) | Self::Within { words, .. } => words.has_several_keys(),
             Self::Eval(eval) | Self::Call { eval, .. } => eval.keys.len() > 1,
             Self::Limited { command, .. } | Self::Traced(command) => command.has_several_keys(),
             Self::Rename { .. }

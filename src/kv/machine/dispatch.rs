@@ -158,7 +158,7 @@ impl Machine {
             return self.budget.answered(answer);
         }
         // What several keys become may be large: it is counted before more comes.
-        if words.keys().nth(1).is_some() {
+        if words.has_several_keys() {
             self.clear_desk(rows);
         }
         answer

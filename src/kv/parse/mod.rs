@@ -32,6 +32,6 @@ pub use parsed::{
 };
 pub use parts::COMMAND_BYTES_MAX;
 pub use resolve::{parse, resolve};
-pub(super) use resolve::{parse_at, unknown_subcommand};
+pub(super) use resolve::{parse_at, resolve_as, unknown_subcommand};
 pub use spelling::{parse_at_port, put_in_order};
 pub use split::{Join, Part, Split};

@@ -22,10 +22,13 @@ pub fn resolve(arguments: &[Bytes]) -> Answer<Resolved> {
         [name, rest @ ..] => (name.as_ref(), rest),
         [] => (&b""[..], arguments),
     };
-    let Some(command) = lookup(name) else {
-        return Err(unknown_command(name, rest));
-    };
-    let subcommand = match rest.first() {
+    resolve_as(lookup(name).ok_or_else(|| unknown_command(name, rest))?, arguments)
+}
+
+/// The same for arguments whose first is known to name this command.
+#[inline]
+pub(in crate::kv) fn resolve_as(command: &'static Spec, arguments: &[Bytes]) -> Answer<Resolved> {
+    let subcommand = match arguments.get(1) {
         Some(word) if !command.subcommands.is_empty() => Some(
             lookup_subcommand(command, word).ok_or_else(|| unknown_subcommand(command, word))?,
         ),

@@ -143,7 +143,7 @@ impl<'a> Redis<'a> {
         if is_as_redis && words.get(1).is_some_and(|word| lacks_subcommand(spec, word)) {
             return Err(not_allowed());
         }
-        let found = parse::resolve(words)?;
+        let found = parse::resolve_as(spec, words)?;
         if found.spec().is(flag::NOSCRIPT) && !(is_as_redis && spec.id == Name::Wait) {
             return Err(not_allowed());
         }
@@ -273,11 +273,12 @@ impl<'a> Redis<'a> {
         if arguments.is_empty() {
             return refuse("Please specify at least one argument for this redis lib call");
         }
-        let words = arguments.iter().map(|it| word(maker.meter, it)).collect::<Option<Vec<_>>>();
-        let Some(words) = words else {
+        let mut words = Vec::with_capacity(arguments.len());
+        words.extend(arguments.iter().map_while(|it| word(maker.meter, it)));
+        if words.len() < arguments.len() {
             maker.meter.toil(Cost::Elements(arguments.len()));
             return refuse("Lua redis lib command arguments must be strings or integers");
-        };
+        }
         maker.meter.step(20)?;
         maker.meter.walk(words.iter().map(Bytes::len).sum())?;
         // Its amount is worked out while it is parsed.

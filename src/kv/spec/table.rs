@@ -68,10 +68,8 @@ static TABLE: [u16; PLACES] = hash_table();
 #[must_use]
 pub fn lookup(name: &[u8]) -> Option<&'static Spec> {
     let (head, tail) = name.split_at(name.len().min(PACKED_BYTES));
-    let mut bytes = [0; PACKED_BYTES];
-    bytes[..head.len()].copy_from_slice(head);
-    bytes.make_ascii_lowercase();
-    let packed = u128::from_le_bytes(bytes);
+    let packed =
+        head.iter().rfold(0, |packed, byte| packed << 8 | u128::from(byte.to_ascii_lowercase()));
     let mut place = hash(packed);
     loop {
         let row = TABLE[place];

@@ -1,6 +1,6 @@
 //! What a table does: its keys, its list and its fields, and how they count.
 
-use super::{Key, TABLE_BYTES, Table, TableBody, Text, Trouble, Value};
+use super::{Key, LONG, TABLE_BYTES, Table, TableBody, Text, Trouble, Value};
 use crate::effort::Cost;
 use crate::lua::meter::{Excess, Meter, Part};
 use std::cell::{Cell, RefCell};
@@ -10,6 +10,8 @@ use std::rc::{Rc, Weak};
 
 const ELEMENT_BYTES: usize = 16;
 const FIELD_BYTES: usize = 56;
+/// So many are quicker gone through than a name is hashed.
+const FIELDS_FEW: usize = 4;
 /// Elements that are nil, and passed over in a step.
 const HOLES_PER_STEP: u64 = 8;
 
@@ -49,13 +51,16 @@ impl Hash for Key {
     }
 }
 
+/// Built for any x86-64, `fract` is a call: small numbers do without it.
+fn is_whole(number: f64) -> bool {
+    f64::from(number as i32) == number || number.fract() == 0.0
+}
+
 /// The place in the list that a key names, from 0 on.
 fn place(key: &Value) -> Option<usize> {
     match key {
         // Larger numbers than a list may have elements become the largest, which it has not.
-        Value::Number(number) if *number >= 1.0 && number.fract() == 0.0 => {
-            Some(*number as usize - 1)
-        }
+        Value::Number(number) if *number >= 1.0 && is_whole(*number) => Some(*number as usize - 1),
         _ => None,
     }
 }
@@ -94,6 +99,16 @@ impl Table {
         let fields = self.0.fields.borrow();
         if fields.is_empty() {
             return Value::Nil;
+        }
+        if let Value::Text(text) = key
+            && text.bytes().len() <= LONG
+            && fields.len() <= FIELDS_FEW
+        {
+            let is_it = |other: &Key| matches!(&other.0, Value::Text(other) if other == text);
+            return fields
+                .iter()
+                .rfind(|(other, _)| is_it(other))
+                .map_or(Value::Nil, |(_, value)| value.clone());
         }
         fields.get(&Key::of(key.clone())).cloned().unwrap_or_default()
     }
@@ -359,30 +374,26 @@ impl fmt::Debug for Table {
     }
 }
 
-impl TableBody {
-    fn parts(&self) -> Vec<Rc<dyn Part>> {
-        let mut parts: Vec<_> = self.list.take().into_iter().filter_map(Value::into_part).collect();
-        for (key, value) in std::mem::take(&mut *self.fields.borrow_mut()) {
-            parts.extend(key.0.into_part());
-            parts.extend(value.into_part());
-        }
-        parts.extend(self.meta.take().map(|meta| meta.0 as Rc<dyn Part>));
-        parts
-    }
-}
-
 impl Part for TableBody {
     fn empty(&self) {
-        self.meter.drop_later(self.parts().into_iter());
+        let mut parts = Vec::from_iter(self.meta.take().map(Table::into_part));
+        let mut let_go = |value: Value| parts.extend(value.into_part());
+        self.list.take().into_iter().for_each(&mut let_go);
+        if !self.fields.borrow().is_empty() {
+            for (key, value) in self.fields.take() {
+                let_go(key.0);
+                let_go(value);
+            }
+        }
+        if !parts.is_empty() {
+            self.meter.drop_later(parts.into_iter());
+        }
     }
 }
 
 impl Drop for TableBody {
     fn drop(&mut self) {
         self.meter.release(self.bytes.get());
-        let parts = self.parts();
-        if !parts.is_empty() {
-            self.meter.drop_later(parts.into_iter());
-        }
+        self.empty();
     }
 }
