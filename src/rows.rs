@@ -16,6 +16,7 @@
 use crate::ids::{Bucket, Epoch, GroupId};
 use bytes::Bytes;
 use std::ops::Deref;
+use std::sync::Arc;
 
 /// What a state machine may do with its rows. Reads see all earlier writes of the same machine.
 pub trait Rows {
@@ -31,7 +32,7 @@ pub trait Rows {
     fn range(&self, from: &[u8], to: &[u8], each: &mut dyn FnMut(&[u8], &[u8]) -> bool);
 
     /// These rows may be asked for soon.
-    fn foresee(&self, _keys: &mut dyn Iterator<Item = Vec<u8>>) {}
+    fn foresee(&self, _keys: impl Iterator<Item: AsRef<[u8]>>) {}
 
     /// Whether rows that are not [at hand](Rows::is_at_hand) have come from the disk of late.
     fn waits_for_disk(&self) -> bool {
@@ -43,12 +44,31 @@ pub trait Rows {
         true
     }
 
+    /// What was [shelved](Rows::shelve) of a row, unless it has changed since, or has made room.
+    fn shelved(&self, _key: &PartKey) -> Option<(Bytes, Signposts)> {
+        None
+    }
+
+    /// May keep the present value of a row ready that is an inner node of a tree.
+    fn shelve(&self, _key: &PartKey, _node: impl FnOnce() -> Option<(Bytes, Signposts)>) {}
+
     /// Writes a row.
     fn put(&mut self, key: Vec<u8>, value: Bytes);
+
+    /// The same for a small value that its owner keeps.
+    fn put_copy(&mut self, key: &[u8], value: &[u8]) {
+        self.put(key.to_vec(), Bytes::copy_from_slice(value));
+    }
 
     /// Removes a row; removing nothing is fine.
     fn delete(&mut self, key: Vec<u8>);
 }
+
+/// What makes an inner node of a tree quick to search: see `kv/tree/signposts.rs`.
+pub type Signposts = Arc<[u64]>;
+
+/// The key of a row in the space of parts.
+pub type PartKey = [u8; 32];
 
 /// A value while it is looked at.
 #[derive(Clone, Copy, Debug)]
@@ -85,6 +105,8 @@ impl Deref for Glance<'_> {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct RowGeneration(pub u32);
 
+/// Most keys fit.
+const KEY_ROOM_BYTES: usize = 64;
 const META: u8 = 0;
 const DATA: u8 = 1;
 const MARKS: u8 = 2;
@@ -95,7 +117,7 @@ const NODES: u8 = 1;
 /// The start of every key of one generation of one group.
 #[must_use]
 pub fn generation_prefix(group: GroupId, generation: RowGeneration) -> Vec<u8> {
-    let mut key = Vec::with_capacity(64);
+    let mut key = Vec::with_capacity(KEY_ROOM_BYTES);
     key.extend_from_slice(&group.0.to_be_bytes());
     key.extend_from_slice(&generation.0.to_be_bytes());
     key
@@ -118,7 +140,9 @@ pub fn bucket_prefix(
     bucket: Bucket,
     epoch: Epoch,
 ) -> Vec<u8> {
-    of_bucket(DATA, group, generation, bucket, epoch)
+    let mut key = Vec::with_capacity(KEY_ROOM_BYTES);
+    key.extend_from_slice(&of_bucket(DATA, group, generation, bucket, epoch));
+    key
 }
 
 /// The start of every row that is a part of a collection, in one life of a bucket.
@@ -129,22 +153,41 @@ pub fn parts_prefix(
     bucket: Bucket,
     epoch: Epoch,
 ) -> Vec<u8> {
-    let mut key = of_bucket(PARTS, group, generation, bucket, epoch);
-    key.push(NODES);
+    [&of_bucket(PARTS, group, generation, bucket, epoch)[..], &[NODES]].concat()
+}
+
+/// The key of one of these rows.
+#[inline]
+#[must_use]
+pub fn part_key(
+    group: GroupId,
+    generation: RowGeneration,
+    bucket: Bucket,
+    epoch: Epoch,
+    (tree, node): (u64, u64),
+) -> PartKey {
+    let mut key = PartKey::default();
+    key[..15].copy_from_slice(&of_bucket(PARTS, group, generation, bucket, epoch));
+    key[15] = NODES;
+    key[16..24].copy_from_slice(&tree.to_be_bytes());
+    key[24..].copy_from_slice(&node.to_be_bytes());
     key
 }
 
+#[inline]
 fn of_bucket(
     space: u8,
     group: GroupId,
     generation: RowGeneration,
     bucket: Bucket,
     epoch: Epoch,
-) -> Vec<u8> {
-    let mut key = generation_prefix(group, generation);
-    key.push(space);
-    key.extend_from_slice(&bucket.0.to_be_bytes());
-    key.extend_from_slice(&epoch.0.to_be_bytes());
+) -> [u8; 15] {
+    let mut key = [0; 15];
+    key[..4].copy_from_slice(&group.0.to_be_bytes());
+    key[4..8].copy_from_slice(&generation.0.to_be_bytes());
+    key[8] = space;
+    key[9..11].copy_from_slice(&bucket.0.to_be_bytes());
+    key[11..].copy_from_slice(&epoch.0.to_be_bytes());
     key
 }
 

@@ -187,7 +187,7 @@ impl<S: ApplySink> Applier<S> {
         self.look_after_waiting();
         self.report();
         self.freeze_if_due(now);
-        self.overlay.forget_removed();
+        self.overlay.tidy(|key| self.live.forgotten(key));
     }
 
     /// The time, by the clock that its sink has.
@@ -206,7 +206,7 @@ impl<S: ApplySink> Applier<S> {
         let look = looks.min().map(|at| at.0.saturating_sub(now.0).max(1));
         // The room may be taken by another apply thread, of whose work this one never hears.
         let pump = self.sink.keeps_any().then_some(PUMP_MILLIS);
-        [freeze, look, pump, self.overlay.has_removed().then_some(1)].into_iter().flatten().min()
+        [freeze, look, pump, self.overlay.is_untidy().then_some(1)].into_iter().flatten().min()
     }
 
     /// The thread has failed, and the applier must not be used any more.

@@ -130,7 +130,7 @@ impl Machine {
                         self.trees.litter(bucket);
                     }
                     self.trees.know(if tree == 0 { node } else { tree });
-                    self.put_part(rows, bucket, (tree, node), value);
+                    self.put_part(rows, bucket, (tree, node), value.map(Into::into));
                 }
                 Item::Gone { key } => self.put_moved(rows, &key, None, fresh)?,
                 Item::Emptied { bucket, epoch } => {

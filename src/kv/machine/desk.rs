@@ -7,11 +7,10 @@ use super::notes::{Notes, Presence};
 use super::slot::{Life, Slot};
 use super::state::Machine;
 use crate::controls::{Control, active};
-use crate::ids::Bucket;
+use crate::ids::{Bucket, Epoch};
 use crate::kv::events::Class;
 use crate::kv::keys::{Collection, Entry, Value};
 use crate::rows::Rows;
-use bytes::Bytes;
 use std::collections::BTreeMap;
 
 /// With more bytes it is cleared before the entry is over.
@@ -31,6 +30,9 @@ pub(super) type RowEvent = (Vec<u8>, Class, &'static str);
 pub(super) struct Desk {
     /// By data row.
     pub(super) keys: BTreeMap<Vec<u8>, (Slot, Entry)>,
+    /// Bucket, epoch and row of the one that was opened last, which is often the next. It is among `keys`, and
+    /// no bucket changes hands or epoch before the desk is cleared.
+    pub(super) last: Option<(Bucket, Epoch, Vec<u8>)>,
     /// What they and their changes take, about.
     pub(super) bytes: usize,
     /// What their nodes take that have changed.
@@ -143,8 +145,8 @@ impl Machine {
         while tree > 0 && changed.len() > 0 {
             let next = changed.as_slice().keys().take(FORESEEN_NODES);
             self.foresee_nodes(rows, bucket, tree, next.copied());
-            for (node, bytes) in changed.by_ref().take(FORESEEN_NODES) {
-                self.put_part(rows, bucket, (tree, node), bytes.map(Bytes::from));
+            for (node, page) in changed.by_ref().take(FORESEEN_NODES) {
+                self.put_part(rows, bucket, (tree, node), page);
             }
         }
     }

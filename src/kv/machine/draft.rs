@@ -4,7 +4,7 @@
 use super::budget::Budget;
 use super::desk::{Desk, RowEvent};
 use super::fault::{Answer, Fault};
-use super::layout::{Held, Layout};
+use super::layout::{Held, Layout, data_key};
 use super::reads::reply_of;
 use super::state::Machine;
 use super::texts;
@@ -16,7 +16,7 @@ use crate::kv::events::Class;
 use crate::kv::flow::{self, Hearer, Outlet, Told};
 use crate::kv::hash::key_hash;
 use crate::kv::keys::{Entry, Ground, Keys, Value};
-use crate::kv::tree::Nodes;
+use crate::kv::tree::{Nodes, Page};
 use crate::kv::types::{Out, kind_of, write};
 use crate::kv::{Reply, Words};
 use crate::rows::Rows;
@@ -70,14 +70,14 @@ const NODE_STEPS: u64 = 50;
 const STEPLESS_LEVEL: u32 = 22;
 
 impl<R: Rows> Nodes for Here<'_, R> {
-    fn node(&self, tree: u64, number: u64) -> Option<Bytes> {
+    fn node(&self, tree: u64, number: u64) -> Option<Page> {
         // Without its node the command fails, which is how it ends when nobody waits for it any more.
         if self.outlet.is_some_and(|outlet| !outlet.hearer().waits()) {
             return None;
         }
         let work = if self.level < STEPLESS_LEVEL { self.work } else { self.entry_work };
         work.update(|steps| steps.saturating_add(NODE_STEPS));
-        self.rows.get(&self.layout.part(self.home.0, self.home.1, tree, number))
+        Page::read(self.rows, &self.layout.part(self.home.0, self.home.1, tree, number))
     }
 
     fn changed(&self, bytes: usize) {
@@ -141,8 +141,13 @@ impl<R: Rows> Ground for Here<'_, R> {
     }
 }
 
-impl<R: Rows> Keys for Draft<'_, R> {
-    fn open(&mut self, key: &Bytes) -> Result<(&mut Entry, &dyn Ground), Fault> {
+impl<R: Rows> Draft<'_, R> {
+    /// Makes a key the last one of the desk.
+    fn fetch(&mut self, key: &[u8]) -> Result<(), Fault> {
+        if self.desk.last.as_ref().is_some_and(|(.., row)| data_key(row) == Ok(key)) {
+            self.machine.effort.spend(Cost::Touch);
+            return Ok(());
+        }
         let (bucket, epoch, row) = self.machine.row_of(key)?;
         self.ground.home = (bucket, epoch);
         self.machine.effort.spend(Cost::Touch);
@@ -154,14 +159,24 @@ impl<R: Rows> Keys for Draft<'_, R> {
             };
             self.desk.put(row.clone(), slot, entry);
         }
-        let (slot, entry) = self.desk.keys.get_mut(&row).expect("it is there by now");
+        self.desk.last = Some((bucket, epoch, row));
+        Ok(())
+    }
+}
+
+impl<R: Rows> Keys for Draft<'_, R> {
+    fn open(&mut self, key: &Bytes) -> Result<(&mut Entry, &dyn Ground), Fault> {
+        self.fetch(key)?;
+        let (bucket, epoch, row) = self.desk.last.as_ref().expect("just fetched");
+        let (slot, entry) = self.desk.keys.get_mut(row).expect("just fetched");
+        self.ground.home = (*bucket, *epoch);
         slot.was_found |= entry.value().is_some();
         let notes = &self.machine.notes;
         if self.lookups > 0 {
             self.lookups -= 1;
             notes.looked(key, entry.value().is_some());
         }
-        self.ground.row = notes.is_on().then_some(row);
+        self.ground.row = notes.is_on().then(|| row.clone());
         Ok((entry, &self.ground))
     }
 

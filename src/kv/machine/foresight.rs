@@ -52,7 +52,7 @@ impl Machine {
         let buckets: Vec<_> = keys.iter().map(|key| bucket_of(key)).collect();
         let epoch_of = |bucket: &_| self.buckets.get(*bucket).unwrap_or_default().epoch;
         let epochs: Vec<_> = buckets.iter().map(epoch_of).collect();
-        rows.foresee(&mut keys.iter().zip(buckets).zip(epochs).map(|((key, bucket), epoch)| {
+        rows.foresee(keys.iter().zip(buckets).zip(epochs).map(|((key, bucket), epoch)| {
             self.layout.data(bucket, epoch, key_hash(&self.meta.hash_key, key), key)
         }));
     }
@@ -67,7 +67,7 @@ impl Machine {
         // A few that were just read are still there.
         if nodes.len() == FORESEEN_NODES {
             let epoch = self.buckets.get(bucket).unwrap_or_default().epoch;
-            rows.foresee(&mut nodes.map(|node| self.layout.part(bucket, epoch, tree, node)));
+            rows.foresee(nodes.map(|node| self.layout.part(bucket, epoch, tree, node)));
         }
     }
 }

@@ -142,7 +142,7 @@ impl Machine {
         }
         let (tree, new) = (copy.trunk().id, self.trees.next());
         for (node, value) in self.nodes_of(rows, from, tree)? {
-            self.put_part(rows, to, (new, node), Some(value));
+            self.put_part(rows, to, (new, node), Some(value.into()));
             self.trees.added += 1;
         }
         copy.trunk_mut().id = new;

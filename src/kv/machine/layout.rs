@@ -24,7 +24,8 @@ use super::fault::DamagedRow;
 use crate::ids::{Bucket, Epoch, GroupId};
 use crate::kv::keys::{Collection, Head};
 use crate::rows::{
-    Glance, RowGeneration, bucket_prefix, generation_prefix, meta_key, parts_prefix, prefix_end,
+    Glance, PartKey, RowGeneration, bucket_prefix, generation_prefix, meta_key, part_key,
+    parts_prefix, prefix_end,
 };
 use crate::time::UnixMillis;
 use bytes::{BufMut, Bytes};
@@ -79,11 +80,9 @@ impl Layout {
     }
 
     /// The key of a part of a collection. Tree 0: the node is a tree that is to be removed.
-    pub(super) fn part(self, bucket: Bucket, epoch: Epoch, tree: u64, node: u64) -> Vec<u8> {
-        let mut row = parts_prefix(self.group, self.generation, bucket, epoch);
-        row.extend_from_slice(&tree.to_be_bytes());
-        row.extend_from_slice(&node.to_be_bytes());
-        row
+    #[inline]
+    pub(super) fn part(self, bucket: Bucket, epoch: Epoch, tree: u64, node: u64) -> PartKey {
+        part_key(self.group, self.generation, bucket, epoch, (tree, node))
     }
 
     /// Behind all parts of collections of a bucket.
@@ -292,7 +291,7 @@ mod tests {
         assert!(layout.due_from(99) < due && due < layout.due_from(100));
         let part = layout.part(bucket, epoch, 5, u64::MAX);
         assert_eq!(part_place(&part), Ok((5, u64::MAX)));
-        assert!(part < layout.parts_end(bucket, epoch) && part_place(&data).is_err());
+        assert!(part.to_vec() < layout.parts_end(bucket, epoch) && part_place(&data).is_err());
         assert!(due_place(&due[..30]).is_err() && data_key(&data[..20]).is_err());
     }
 

@@ -204,9 +204,9 @@ impl Machine {
         let (buckets, mut passed) = (outgoing.ranges.buckets_from(first), 0);
         for bucket in buckets.filter(|bucket| self.has_parts(*bucket)) {
             let epoch = self.buckets.get(bucket).unwrap_or_default().epoch;
-            let mut from = self.layout.part(bucket, epoch, 0, 0);
+            let mut from = self.layout.part(bucket, epoch, 0, 0).to_vec();
             if let Some(place) = behind.filter(|place| place.bucket == bucket) {
-                from = self.layout.part(bucket, epoch, place.tree, place.node);
+                from = self.layout.part(bucket, epoch, place.tree, place.node).to_vec();
                 from.push(0);
             }
             let to = self.layout.parts_end(bucket, epoch);

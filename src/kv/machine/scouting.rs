@@ -5,7 +5,7 @@
 use super::state::Machine;
 use crate::kv::command::Command;
 use crate::kv::spec::flag;
-use crate::rows::Rows;
+use crate::rows::{PartKey, Rows, Signposts};
 use bytes::Bytes;
 use std::cell::{Cell, OnceCell};
 use std::collections::BTreeSet;
@@ -26,9 +26,15 @@ struct Scout<'a, R> {
     missed: OnceCell<Vec<u8>>,
 }
 
+impl<R> Scout<'_, R> {
+    fn may_read(&self) -> bool {
+        self.missed.get().is_none() && self.reads.replace(self.reads.get() + 1) < READS_MAX
+    }
+}
+
 impl<R: Rows> Rows for Scout<'_, R> {
     fn get(&self, key: &[u8]) -> Option<Bytes> {
-        if self.missed.get().is_some() || self.reads.replace(self.reads.get() + 1) >= READS_MAX {
+        if !self.may_read() {
             return None;
         }
         if self.rows.is_at_hand(key) {
@@ -36,6 +42,10 @@ impl<R: Rows> Rows for Scout<'_, R> {
         }
         self.missed.get_or_init(|| key.to_vec());
         None
+    }
+
+    fn shelved(&self, key: &PartKey) -> Option<(Bytes, Signposts)> {
+        self.rows.shelved(key).filter(|_| self.may_read())
     }
 
     fn range(&self, _: &[u8], _: &[u8], _: &mut dyn FnMut(&[u8], &[u8]) -> bool) {}
@@ -75,7 +85,7 @@ impl Machine {
                 let row = scout.missed.into_inner().filter(|row| !read.contains(row));
                 row.map(|row| missed.insert(row)).is_some()
             });
-            rows.foresee(&mut missed.iter().cloned());
+            rows.foresee(missed.iter());
             missed.iter().for_each(|row| _ = rows.look(row, |_| ()));
             read.append(&mut missed);
         }

@@ -12,7 +12,7 @@ use crate::effort::Effort;
 use crate::ids::{Bucket, Epoch};
 use crate::kv::keys::{Collection, Kind, Text, length_of, overwrite};
 use crate::kv::reply::Reply;
-use crate::kv::tree::Nodes;
+use crate::kv::tree::{Nodes, Page};
 use crate::rows::Rows;
 use crate::time::UnixMillis;
 use bytes::Bytes;
@@ -27,8 +27,8 @@ pub(super) struct Stored<'a, R> {
 }
 
 impl<R: Rows> Nodes for Stored<'_, R> {
-    fn node(&self, tree: u64, number: u64) -> Option<Bytes> {
-        self.rows.get(&self.layout.part(self.home.0, self.home.1, tree, number))
+    fn node(&self, tree: u64, number: u64) -> Option<Page> {
+        Page::read(self.rows, &self.layout.part(self.home.0, self.home.1, tree, number))
     }
 
     fn effort(&self) -> &Effort {

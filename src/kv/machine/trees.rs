@@ -14,6 +14,7 @@ use crate::codec;
 use crate::controls::{Control, active};
 use crate::effort::Cost;
 use crate::ids::{Bucket, Epoch};
+use crate::kv::tree::Page;
 use crate::rows::Rows;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -128,11 +129,11 @@ impl Machine {
         rows: &mut impl Rows,
         bucket: Bucket,
         (tree, node): (u64, u64),
-        value: Option<Bytes>,
+        value: Option<Page>,
     ) {
         let Some(state) = self.buckets.get(bucket) else { return };
         let row = self.layout.part(bucket, state.epoch, tree, node);
-        self.effort.spend(Cost::Row(value.as_ref().map_or(0, Bytes::len)));
+        self.effort.spend(Cost::Row(value.as_ref().map_or(0, |value| value.len())));
         if tree == LIST
             && let Some(gone) = self.trees.gone.get_mut(&bucket)
         {
@@ -142,9 +143,9 @@ impl Machine {
             Some(value) => {
                 self.trees.added += overweight(self.budget.level(), &value);
                 self.wrote(&row, value.len());
-                rows.put(row, value);
+                value.write(rows, &row);
             }
-            None => rows.delete(row),
+            None => rows.delete(row.to_vec()),
         }
         if state.ownership == Ownership::Leaving {
             self.mark(rows, bucket, What::Part(tree, node));
@@ -171,7 +172,7 @@ impl Machine {
     /// The key of this tree is gone.
     pub(super) fn abandon(&mut self, rows: &mut impl Rows, bucket: Bucket, tree: u64) {
         if tree > 0 {
-            self.put_part(rows, bucket, (LIST, tree), Some(Bytes::new()));
+            self.put_part(rows, bucket, (LIST, tree), Some(Bytes::new().into()));
             self.trees.litter(bucket);
         }
     }
@@ -239,7 +240,7 @@ impl Machine {
                 left > 0
             });
             if left > 0 {
-                rows.delete(part(LIST, tree));
+                rows.delete(part(LIST, tree).to_vec());
                 // Only now can its space be given back.
                 self.buckets.forgotten += std::mem::take(&mut self.trees.removed);
             } else if let (Some(last), Some(gone)) =

@@ -1,10 +1,11 @@
 //! Changes of a tree: down to the leaf, and back up through what that does to the nodes above it.
 
-use super::page::{
-    BEGIN, Cut, INNER, LEAF, Page, Piece, cell, cells, has_halves, has_several, pieces, put_child,
+use super::cells::{
+    BEGIN, Cut, INNER, LEAF, Piece, cell, cells, has_halves, has_several, pieces, put_child,
     search_cost,
 };
-use super::search::{Seek, child_at, child_before, child_of, place};
+use super::page::Page;
+use super::search::{Seek, child_at, place};
 use super::{LONE_BYTES_MAX, NODE_BYTES_MAX, NODE_BYTES_MIN, Nodes, Tree, Trunk};
 use crate::controls::{Control, active};
 use crate::effort::Cost;
@@ -152,7 +153,7 @@ impl Work<'_, '_> {
             return Ok(self.change_leaf(page, count, seek, edges));
         }
         let found = match seek {
-            Seek::Key(key) => child_of(page, key).map(|cell| (cell, seek)),
+            Seek::Key(key) => page.child_for_change(key).map(|cell| (cell, seek)),
             Seek::Rank(rank) => {
                 child_at(page, rank, count).map(|(cell, rank)| (cell, Seek::Rank(rank)))
             }
@@ -163,17 +164,27 @@ impl Work<'_, '_> {
             first: edges.first && place.start == BEGIN,
             last: edges.last && place.end == page.len(),
         };
-        let mut below = self.trunk.take(self.nodes, number)?;
+        let (taken, mut below) = self.trunk.take(self.nodes, number)?;
         let size = below.len();
         let delta = self.descend(&mut below, held, seek, edges)?;
         if delta == 0 && below.len() == size {
-            self.trunk.put(number, below);
+            self.trunk.put(taken, below);
             return Ok(0);
         }
-        self.settle(page, place.start, below, held.saturating_add_signed(delta))?;
+        let count = held.saturating_add_signed(delta);
+        if !(NODE_BYTES_MIN..=NODE_BYTES_MAX).contains(&below.len())
+            && self.reshape(page, place.start, &below, count)?
+        {
+            return Ok(delta);
+        }
+        self.trunk.put(taken, below);
+        if count != held {
+            page.recount(place.start, number, held, count);
+        }
         Ok(delta)
     }
 
+    #[inline(never)]
     fn change_leaf(&mut self, page: &mut Page, count: u64, seek: Seek<'_>, edges: Edges) -> i64 {
         self.nodes.effort().spend(Cost::Touch);
         // An end is found at once.
@@ -216,54 +227,44 @@ impl Work<'_, '_> {
                     return 0;
                 }
                 let (mut end, mut gone) = (at, 0);
-                let mut taken = taken.as_mut().map(|taken| (taken, page.look()));
                 for cell in cells(page, at).take(usize::try_from(*most).unwrap_or(usize::MAX)) {
-                    if let Some((taken, look)) = &mut taken {
-                        taken(look.part(cell.key), look.part(cell.value));
+                    if let Some(taken) = taken {
+                        taken(page.part(cell.key), page.part(cell.value));
                     }
                     (end, gone) = (cell.end, gone + 1);
                 }
-                drop(taken);
                 self.nodes.effort().spend(Cost::Elements(gone as usize));
-                page.edit().drain(at..end);
+                page.replace(at..end, &[]);
                 -gone
             }
         }
     }
 
-    /// A child has changed: writes down what it holds now, cuts it if it is too large, joins it with a
-    /// neighbour if it is small.
-    fn settle(
+    /// A child has changed: removes it if it is empty, cuts it if it is too large, joins it with a neighbour if it is
+    /// small. `false` if it stays as it is.
+    #[inline(never)]
+    fn reshape(
         &mut self,
         page: &mut Page,
         start: usize,
-        below: Page,
+        below: &Page,
         count: u64,
-    ) -> Result<(), Fault> {
+    ) -> Result<bool, Fault> {
         let own = cell(page, start).ok_or(DamagedRow("collections"))?;
-        let (end, number, before, key) = (own.end, own.number, own.count, own.key.len());
-        let key = end - key..end;
         let mut entries = Vec::new();
         if below.len() <= BEGIN {
-            self.trunk.drop(number);
-        } else if below.len() > NODE_BYTES_MAX && has_halves(&below, self.least(&below)) {
-            let mut parts =
-                pieces(&below, self.cut, NODE_BYTES_MAX, self.least(&below)).into_iter();
+            self.trunk.drop(own.number);
+        } else if below.len() > NODE_BYTES_MAX && has_halves(below, self.least(below)) {
+            let mut parts = pieces(below, self.cut, NODE_BYTES_MAX, self.least(below)).into_iter();
             let first = parts.next().ok_or(DamagedRow("collections"))?;
-            put_child(number, first.count, &page[key], &mut entries);
-            self.trunk.put(number, Page::Changed(first.bytes));
+            put_child(own.number, first.count, own.key, &mut entries);
+            self.trunk.renew(own.number, first.bytes);
             self.add(parts, &mut entries);
-        } else if below.len() < NODE_BYTES_MIN && self.join(page, start, &below, count)? {
-            return Ok(());
         } else {
-            self.trunk.put(number, below);
-            if count != before {
-                page.recount(start, number, before, count);
-            }
-            return Ok(());
+            return Ok(below.len() < NODE_BYTES_MIN && self.join(page, start, below, count)?);
         }
-        page.edit().splice(start..end, entries);
-        Ok(())
+        page.replace(start..own.end, &entries);
+        Ok(true)
     }
 
     /// So many cells each half of this node has at least.
@@ -289,11 +290,11 @@ impl Work<'_, '_> {
     ) -> Result<bool, Fault> {
         let own = cell(page, start).ok_or(DamagedRow("collections"))?;
         let behind = cell(page, own.end);
-        let before = || child_before(page, start);
+        let before = || page.child_before(start);
         let Some(other) = behind.or_else(before) else { return Ok(false) };
-        let beside = self.trunk.take(self.nodes, other.number)?;
+        let (taken, beside) = self.trunk.take(self.nodes, other.number)?;
         if below.len() + beside.len() > NODE_BYTES_MAX {
-            self.trunk.put(other.number, beside);
+            self.trunk.put(taken, beside);
             return Ok(false);
         }
         let (left, right) = if other.start > start { (own, other) } else { (other, own) };
@@ -304,9 +305,9 @@ impl Work<'_, '_> {
         let mut entry = Vec::new();
         put_child(left.number, count + other.count, left.key, &mut entry);
         let (place, number, gone) = (left.start..right.end, left.number, right.number);
-        self.trunk.put(number, Page::Changed(joined));
+        self.trunk.renew(number, joined);
         self.trunk.drop(gone);
-        page.edit().splice(place, entry);
+        page.replace(place, &entry);
         Ok(true)
     }
 
@@ -324,9 +325,9 @@ impl Work<'_, '_> {
             if !is_leaf && !has_several(root) {
                 match cell(root, BEGIN).map(|only| only.number) {
                     Some(only) => {
-                        let page = self.trunk.take(self.nodes, only)?;
+                        let (taken, page) = self.trunk.take(self.nodes, only)?;
                         if self.stays_apart(&page) {
-                            self.trunk.put(only, page);
+                            self.trunk.put(taken, page);
                             return Ok(());
                         }
                         self.trunk.drop(only);
@@ -353,7 +354,7 @@ impl Work<'_, '_> {
             }
             let mut above = vec![INNER];
             self.add(parts.into_iter(), &mut above);
-            *root = Page::Changed(above);
+            *root = Page::changed(above);
         }
     }
 }

@@ -1,6 +1,7 @@
 //! A walk through a tree that pauses while other keys are looked at. Each node is read once.
 
-use super::page::{BEGIN, LEAF, Seen, cell, cells};
+use super::cells::{BEGIN, LEAF, cell, cells};
+use super::page::Page;
 use super::{Element, Reader};
 use crate::effort::Cost;
 use crate::kv::answer::Fault;
@@ -9,7 +10,7 @@ use crate::kv::answer::Fault;
 #[derive(Default)]
 pub(in crate::kv) struct Cursor {
     /// The nodes from the root down to the present leaf, and where each goes on.
-    path: Vec<(Seen<'static>, usize)>,
+    path: Vec<(Page, usize)>,
     has_begun: bool,
 }
 
@@ -25,7 +26,7 @@ impl Cursor {
     /// Goes on to the next leaf; `false` if there is none.
     pub(in crate::kv) fn turn(&mut self, reader: Reader<'_>) -> Result<bool, Fault> {
         if !std::mem::replace(&mut self.has_begun, true) {
-            self.path.push((reader.tree.root.look().kept(), BEGIN));
+            self.path.push((reader.tree.root.clone(), BEGIN));
         } else if self.path.pop().is_none() {
             return Ok(false);
         }
@@ -41,7 +42,7 @@ impl Cursor {
                 continue;
             };
             *at = child.end;
-            let below = reader.trunk.look(reader.nodes, child.number)?.kept();
+            let below = reader.trunk.look(reader.nodes, child.number)?.into_owned();
             self.path.push((below, BEGIN));
         }
         Ok(false)

@@ -13,10 +13,13 @@
 //! one of over 64 KiB never in the root; an inner node with long keys has up to three children, whatever
 //! their size.
 
+mod cells;
 mod change;
 mod cursor;
 mod page;
 mod search;
+mod signposts;
+mod stored;
 #[cfg(test)]
 mod tests;
 mod trunk;
@@ -24,11 +27,13 @@ mod trunk;
 use super::answer::{DamagedRow, Fault};
 use crate::effort::Cost;
 use bytes::Bytes;
+use cells::{BEGIN, Cell, LEAF, cell, cells, search_cost};
+pub(in crate::kv) use cells::{number, put_number, put_text, text};
 pub(in crate::kv) use change::Writer;
 pub(in crate::kv) use cursor::Cursor;
-use page::{BEGIN, Cell, LEAF, Page, Seen, cell, cells, search_cost};
-pub(in crate::kv) use page::{number, put_number, put_text, text};
-use search::{Seek, child_of, counted_child_of, place};
+pub(in crate::kv) use page::Page;
+use page::Seen;
+use search::{Seek, counted_child_of, place};
 pub(in crate::kv) use trunk::{Nodes, Trunk};
 
 /// A node that is larger is cut, unless it has too few cells.
@@ -48,7 +53,7 @@ pub(in crate::kv) struct Tree {
 /// An element that is looked at.
 #[derive(Clone, Copy, Debug)]
 pub(in crate::kv) struct Element<'a> {
-    page: &'a Seen<'a>,
+    page: &'a Page,
     pub(in crate::kv) key: &'a [u8],
     pub(in crate::kv) value: &'a [u8],
 }
@@ -82,14 +87,14 @@ impl Default for Tree {
 impl Tree {
     /// As it was written by [`Tree::write`].
     pub(in crate::kv) fn read(row: &Bytes, at: &mut usize) -> Option<Self> {
-        let count = page::number(row, at)?;
-        let root = page::text(row, at)?;
-        (!root.is_empty()).then(|| Self { count, root: Page::Stored(row.slice_ref(root)) })
+        let count = number(row, at)?;
+        let root = text(row, at)?;
+        (!root.is_empty()).then(|| Self { count, root: row.slice_ref(root).into() })
     }
 
     pub(in crate::kv) fn write(&self, row: &mut Vec<u8>) {
-        page::put_number(self.count, row);
-        page::put_text(&self.root, row);
+        put_number(self.count, row);
+        put_text(&self.root, row);
     }
 
     /// Elements.
@@ -122,7 +127,7 @@ impl<'a> Reader<'a> {
     pub(in crate::kv) fn get(self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
         let mut page = self.tree.root.look();
         while page.first() != Some(&LEAF) {
-            let next = child_of(&page, key).ok_or(DamagedRow("collections"))?.number;
+            let next = page.child_of(key).ok_or(DamagedRow("collections"))?.number;
             page = self.trunk.look(self.nodes, next)?;
         }
         self.nodes.effort().spend(search_cost(&page));
@@ -151,7 +156,7 @@ impl<'a> Reader<'a> {
         each: &mut dyn FnMut(Element<'_>) -> bool,
     ) -> Result<(), Fault> {
         if from < self.tree.count {
-            self.visit(&self.tree.root.look(), Some(from), back, each)?;
+            self.visit(&self.tree.root, Some(from), back, each)?;
         }
         Ok(())
     }
@@ -192,7 +197,7 @@ impl<'a> Reader<'a> {
     /// [`Reader::walk`] below a node. `from`: none of it has been passed. Whether to go on.
     fn visit(
         self,
-        page: &Seen<'_>,
+        page: &Page,
         from: Option<u64>,
         back: bool,
         each: &mut dyn FnMut(Element<'_>) -> bool,
@@ -205,7 +210,7 @@ impl<'a> Reader<'a> {
                 effort.spend(Cost::Look(cell.end - cell.start));
                 return Ok(each(Element { page, key: cell.key, value: cell.value }));
             }
-            self.visit(&self.trunk.look(self.nodes, cell.number)?, from, back, each)
+            self.visit(&*self.trunk.look(self.nodes, cell.number)?, from, back, each)
         };
         // Whole cells that are passed over, going forward; and the first that is not.
         let (mut at, mut left) = (BEGIN, from.unwrap_or(0));

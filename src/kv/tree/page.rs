@@ -1,66 +1,153 @@
-//! How a node of a tree looks, and how it is cut.
-//!
-//! ```text
-//! leaf   0 │ element …    element: length │ key │ length │ value
-//! inner  1 │ child …      child:   number │ elements below it │ length │ key
-//! ```
-//! Numbers and lengths are varints. An inner key is the shortest that tells a child's elements from
-//! those before them; that of the first child does not count. Elements of a list have no keys.
+//! A node in memory, and how its bytes are changed.
 
-use crate::effort::Cost;
+use super::cells::{BEGIN, Cell, LEAF, Varint, fill, length_of};
+use super::{search, signposts};
+use crate::rows::Signposts;
 use bytes::Bytes;
+use std::borrow::Cow;
 use std::ops::{Deref, Range};
 
-/// The first byte of a leaf.
-pub(super) const LEAF: u8 = 0;
-/// The first byte of an inner node.
-pub(super) const INNER: u8 = 1;
-/// Where the cells begin.
-pub(super) const BEGIN: usize = 1;
 /// A node that grows gets room for one more of so many parts of itself.
 const GROWTH_PARTS: usize = 16;
 /// If it grows at an end, as those of queues do, for so many more of what it gets, up to so many bytes.
 const QUEUED_TIMES: usize = 6;
 const QUEUED_BYTES_MAX: usize = 1024;
+/// To make signposts takes about as long as so many searches without them.
+const SEARCHES_FOR_SIGNPOSTS: u8 = 6;
 
-/// The bytes of a node, as they are stored or as they have been changed since.
+/// See the module's first line.
 #[derive(Clone, Debug)]
-pub(super) enum Page {
-    Stored(Bytes),
-    Changed(Vec<u8>),
+pub(in crate::kv) struct Page {
+    body: Body,
+    /// It differs from its row.
+    is_changed: bool,
+    signposts: Option<Signposts>,
+    /// By key, since it was read.
+    searches: u8,
+}
+
+#[derive(Clone, Debug)]
+enum Body {
+    Shared(Bytes),
+    Own(Vec<u8>),
+}
+
+/// A node that is looked at.
+pub(super) type Seen<'a> = Cow<'a, Page>;
+
+impl Body {
+    #[inline]
+    fn bytes(&self) -> &[u8] {
+        match self {
+            Self::Shared(bytes) => bytes,
+            Self::Own(bytes) => bytes,
+        }
+    }
 }
 
 impl Deref for Page {
     type Target = [u8];
 
+    #[inline]
     fn deref(&self) -> &[u8] {
-        match self {
-            Self::Stored(bytes) => bytes,
-            Self::Changed(bytes) => bytes,
-        }
+        self.body.bytes()
+    }
+}
+
+impl From<Bytes> for Page {
+    fn from(bytes: Bytes) -> Self {
+        Self::shared(bytes, None)
     }
 }
 
 impl Page {
+    pub(super) fn shared(bytes: Bytes, signposts: Option<Signposts>) -> Self {
+        Self { body: Body::Shared(bytes), is_changed: false, signposts, searches: 0 }
+    }
+
+    /// With room for a little more.
+    #[inline]
+    pub(super) fn copied(stored: &[u8]) -> Self {
+        let mut bytes = Vec::with_capacity(stored.len() + stored.len() / GROWTH_PARTS);
+        bytes.extend_from_slice(stored);
+        Self { is_changed: false, ..Self::changed(bytes) }
+    }
+
+    pub(super) fn changed(bytes: Vec<u8>) -> Self {
+        Self { body: Body::Own(bytes), is_changed: true, signposts: None, searches: 0 }
+    }
+
     pub(super) fn empty_leaf() -> Self {
-        Self::Changed(vec![LEAF])
+        Self::changed(vec![LEAF])
     }
 
-    /// The bytes, to be changed. Those of a node that was just read are nobody else's, and are not copied.
-    pub(super) fn edit(&mut self) -> &mut Vec<u8> {
-        if let Self::Stored(bytes) = self {
-            *self = Self::Changed(std::mem::take(bytes).into());
-        }
-        match self {
-            Self::Changed(bytes) => bytes,
-            Self::Stored(_) => unreachable!("just made its own"),
+    pub(super) fn into_bytes(self) -> Bytes {
+        match self.body {
+            Body::Shared(bytes) => bytes,
+            Body::Own(bytes) => bytes.into(),
         }
     }
 
-    /// Puts these parts in the place of these bytes.
-    pub(super) fn replace(&mut self, place: Range<usize>, parts: &[&[u8]]) {
+    /// The bytes, to be changed. They are not copied if they are nobody else's.
+    #[inline]
+    fn edit(&mut self) -> &mut Vec<u8> {
+        self.is_changed = true;
+        if let Body::Shared(bytes) = &mut self.body {
+            self.body = Body::Own(std::mem::take(bytes).into());
+        }
+        match &mut self.body {
+            Body::Own(bytes) => bytes,
+            Body::Shared(_) => unreachable!("just made its own"),
+        }
+    }
+
+    /// Makes them, if it has none and can have some.
+    pub(super) fn signposts(&mut self) -> Option<&Signposts> {
+        if self.signposts.is_none() {
+            self.signposts = signposts::of(self);
+        }
+        self.signposts.as_ref()
+    }
+
+    /// The child in which a key is, or would be.
+    #[inline]
+    pub(super) fn child_of(&self, key: &[u8]) -> Option<Cell<'_>> {
+        match &self.signposts {
+            Some(known) => signposts::child_of(self, known, key),
+            None => search::child_of(self, key),
+        }
+    }
+
+    /// The same on the way to a change. A root stays on the desk for the next ones, and is on no shelf.
+    #[inline]
+    pub(super) fn child_for_change(&mut self, key: &[u8]) -> Option<Cell<'_>> {
+        self.searches = self.searches.wrapping_add(1);
+        if self.searches == SEARCHES_FOR_SIGNPOSTS {
+            self.signposts();
+        }
+        self.child_of(key)
+    }
+
+    /// The child before the one that begins there.
+    pub(super) fn child_before(&self, start: usize) -> Option<Cell<'_>> {
+        match &self.signposts {
+            Some(known) => signposts::child_before(self, known, start),
+            None => search::child_before(self, start),
+        }
+    }
+
+    /// Puts others in the place of these bytes.
+    pub(super) fn replace(&mut self, place: Range<usize>, bytes: &[u8]) {
+        self.make_room(place.clone(), bytes.len()).copy_from_slice(bytes);
+        if let Some(before) = &self.signposts {
+            self.signposts = signposts::mended(before, self, place, bytes.len());
+        }
+    }
+
+    /// So many bytes in the place of these, to be written.
+    fn make_room(&mut self, place: Range<usize>, written: usize) -> &mut [u8] {
         let bytes = self.edit();
-        let (before, written) = (bytes.len(), parts.iter().map(|part| part.len()).sum::<usize>());
+        let before = bytes.len();
         let after = before + written - place.len();
         if after > bytes.capacity() {
             let is_queue = place.end == before || place.start == BEGIN;
@@ -76,273 +163,42 @@ impl Page {
                 bytes.shrink_to_fit();
             }
         }
-        let mut at = place.start;
-        for part in parts {
-            bytes[at..at + part.len()].copy_from_slice(part);
-            at += part.len();
-        }
+        &mut bytes[place.start..][..written]
     }
 
     /// Puts an element in the place of these bytes.
     pub(super) fn put_element(&mut self, place: Range<usize>, key: &[u8], value: &[u8]) {
-        let [key_length, length] = [key, value].map(|text| Varint::of(text.len() as u64));
-        self.replace(place, &[&key_length, key, &length, value]);
+        let written = |text: &[u8]| length_of(text.len() as u64) + text.len();
+        let room = self.make_room(place, written(key) + written(value));
+        let (first, second) = room.split_at_mut(written(key));
+        fill(first, key);
+        fill(second, value);
     }
 
     /// Says how many elements are below the child that has this number and begins there.
+    #[inline]
     pub(super) fn recount(&mut self, start: usize, number: u64, before: u64, count: u64) {
-        let at = start + Varint::of(number).len();
-        self.replace(at..at + Varint::of(before).len(), &[&Varint::of(count)]);
+        let at = start + length_of(number);
+        // Mostly only the lowest bits differ, which come first.
+        match u8::try_from(before ^ count) {
+            Ok(bits @ ..0x80) => self.edit()[at] ^= bits,
+            _ => self.replace(at..at + length_of(before), &Varint::of(count)),
+        }
     }
 
     pub(super) fn is_changed(&self) -> bool {
-        matches!(self, Self::Changed(_))
+        self.is_changed
     }
 
     pub(super) fn look(&self) -> Seen<'_> {
-        match self {
-            Self::Stored(bytes) => Seen::Stored(bytes.clone()),
-            Self::Changed(bytes) => Seen::Changed(bytes),
-        }
-    }
-}
-
-/// A node that is looked at.
-#[derive(Clone, Debug)]
-pub(super) enum Seen<'a> {
-    Stored(Bytes),
-    Changed(&'a [u8]),
-}
-
-impl Deref for Seen<'_> {
-    type Target = [u8];
-
-    fn deref(&self) -> &[u8] {
-        match self {
-            Self::Stored(bytes) => bytes,
-            Self::Changed(bytes) => bytes,
-        }
-    }
-}
-
-impl Seen<'_> {
-    /// The same, to be kept.
-    pub(super) fn kept(self) -> Seen<'static> {
-        Seen::Stored(match self {
-            Self::Stored(bytes) => bytes,
-            Self::Changed(bytes) => Bytes::copy_from_slice(bytes),
-        })
+        Seen::Borrowed(self)
     }
 
     /// These bytes of it. Small ones are copied: they would keep all of the node in memory.
     pub(super) fn part(&self, part: &[u8]) -> Bytes {
-        match self {
-            Self::Stored(all) if part.len() * 2 > all.len() => all.slice_ref(part),
+        match &self.body {
+            Body::Shared(all) if part.len() * 2 > all.len() => all.slice_ref(part),
             _ => Bytes::copy_from_slice(part),
         }
     }
-}
-
-/// An element of a leaf, or a child of an inner node.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Cell<'a> {
-    /// Its place in the node.
-    pub(super) start: usize,
-    pub(super) end: usize,
-    pub(super) key: &'a [u8],
-    /// Of a leaf.
-    pub(super) value: &'a [u8],
-    /// Of an inner node: the child.
-    pub(super) number: u64,
-    /// How many elements it stands for.
-    pub(super) count: u64,
-}
-
-/// Reads a varint, and goes on behind it.
-#[inline]
-pub(in crate::kv) fn number(bytes: &[u8], at: &mut usize) -> Option<u64> {
-    let first = *bytes.get(*at)?;
-    *at += 1;
-    if first < 0x80 {
-        return Some(first.into());
-    }
-    let mut value = u64::from(first & 0x7f);
-    for shift in (7..64).step_by(7) {
-        let byte = *bytes.get(*at)?;
-        *at += 1;
-        value |= u64::from(byte & 0x7f) << shift;
-        if byte < 0x80 {
-            return Some(value);
-        }
-    }
-    None
-}
-
-/// A number as it is written.
-struct Varint {
-    bytes: [u8; 10],
-    length: usize,
-}
-
-impl Varint {
-    #[inline]
-    fn of(mut value: u64) -> Self {
-        let (mut bytes, mut last) = ([0; 10], 0);
-        while value >= 0x80 {
-            bytes[last] = (value & 0x7f) as u8 | 0x80;
-            (value, last) = (value >> 7, last + 1);
-        }
-        bytes[last] = value as u8;
-        Self { bytes, length: last + 1 }
-    }
-}
-
-impl Deref for Varint {
-    type Target = [u8];
-
-    fn deref(&self) -> &[u8] {
-        &self.bytes[..self.length]
-    }
-}
-
-/// Appends a varint.
-pub(in crate::kv) fn put_number(value: u64, out: &mut Vec<u8>) {
-    out.extend_from_slice(&Varint::of(value));
-}
-
-/// Reads a length and so many bytes.
-#[inline]
-pub(in crate::kv) fn text<'a>(bytes: &'a [u8], at: &mut usize) -> Option<&'a [u8]> {
-    let length = usize::try_from(number(bytes, at)?).ok()?;
-    let text = bytes.get(*at..at.checked_add(length)?)?;
-    *at += length;
-    Some(text)
-}
-
-/// Appends a length and these bytes.
-pub(in crate::kv) fn put_text(text: &[u8], out: &mut Vec<u8>) {
-    put_number(text.len() as u64, out);
-    out.extend_from_slice(text);
-}
-
-/// Appends a child.
-pub(super) fn put_child(number: u64, count: u64, key: &[u8], out: &mut Vec<u8>) {
-    put_number(number, out);
-    put_number(count, out);
-    put_text(key, out);
-}
-
-/// The cell that begins there; `None` at the end.
-#[inline(always)]
-pub(super) fn cell(page: &[u8], start: usize) -> Option<Cell<'_>> {
-    let mut end = start;
-    if page.first() == Some(&LEAF) {
-        let key = text(page, &mut end)?;
-        let value = text(page, &mut end)?;
-        return Some(Cell { start, end, key, value, number: 0, count: 1 });
-    }
-    let (child, count) = (number(page, &mut end)?, number(page, &mut end)?);
-    let key = text(page, &mut end)?;
-    Some(Cell { start, end, key, value: &[], number: child, count })
-}
-
-/// All cells from there on.
-pub(super) fn cells(page: &[u8], from: usize) -> impl Iterator<Item = Cell<'_>> {
-    let mut at = from;
-    std::iter::from_fn(move || {
-        let cell = cell(page, at)?;
-        at = cell.end;
-        Some(cell)
-    })
-}
-
-/// Whether it has more than one cell.
-pub(super) fn has_several(page: &[u8]) -> bool {
-    cell(page, BEGIN).is_some_and(|first| first.end < page.len())
-}
-
-/// What it takes to find a place in it.
-pub(super) fn search_cost(page: &[u8]) -> Cost {
-    Cost::Search(if has_several(page) { page.len() } else { 0 })
-}
-
-/// Where a node that is too large is cut.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Cut {
-    /// In the middle.
-    Halves,
-    /// Behind the first cell: it is the newest of a queue.
-    First,
-    /// Before the last one.
-    Last,
-}
-
-/// A part of a node that was cut.
-#[derive(Debug)]
-pub(super) struct Piece {
-    pub(super) bytes: Vec<u8>,
-    /// Elements.
-    pub(super) count: u64,
-    /// What tells it from the piece before it; nothing of the first.
-    pub(super) key: Vec<u8>,
-}
-
-/// Whether it makes two halves of at least so many cells.
-pub(super) fn has_halves(page: &[u8], least: usize) -> bool {
-    cells(page, BEGIN).nth(2 * least - 1).is_some()
-}
-
-/// Cuts a node into pieces that are no larger than so many bytes, or have no halves of `least` cells.
-pub(super) fn pieces(page: &[u8], cut: Cut, most: usize, least: usize) -> Vec<Piece> {
-    let ends: Vec<usize> = cells(page, BEGIN).map(|cell| cell.end).collect();
-    let mut borders = vec![BEGIN];
-    match (cut, ends.as_slice()) {
-        (Cut::First, [first, .., last]) => {
-            borders.push(*first);
-            halve(&ends[1..], *first, most, least, &mut borders);
-            debug_assert_eq!(borders.last(), Some(last));
-        }
-        (Cut::Last, [rest @ .., last]) if !rest.is_empty() => {
-            halve(rest, BEGIN, most, least, &mut borders);
-            borders.push(*last);
-        }
-        _ => halve(&ends, BEGIN, most, least, &mut borders),
-    }
-    let piece = |range: &[usize]| {
-        let (from, to) = (range[0], range[1]);
-        let mut bytes = Vec::with_capacity(to - from + 1);
-        bytes.push(page[0]);
-        bytes.extend_from_slice(&page[from..to]);
-        let count = cells(&bytes, BEGIN).map(|cell| cell.count).sum();
-        let first = cell(&bytes, BEGIN).map_or(&[][..], |cell| cell.key);
-        let key = match (from, page[0]) {
-            (BEGIN, _) => Vec::new(),
-            (_, LEAF) => {
-                let before = cells(page, BEGIN).find(|cell| cell.end == from);
-                shortest(before.map_or(&[], |cell| cell.key), first).to_vec()
-            }
-            _ => first.to_vec(),
-        };
-        Piece { bytes, count, key }
-    };
-    borders.windows(2).map(piece).collect()
-}
-
-/// Appends the ends of the parts into which these cells are halved until none is too large.
-fn halve(ends: &[usize], from: usize, most: usize, least: usize, borders: &mut Vec<usize>) {
-    let Some(&last) = ends.last() else { return };
-    if last - from < most || ends.len() < 2 * least {
-        borders.push(last);
-        return;
-    }
-    let middle = from + (last - from) / 2;
-    let left = ends.partition_point(|end| *end <= middle).clamp(least, ends.len() - least);
-    halve(&ends[..left], from, most, least, borders);
-    halve(&ends[left..], ends[left - 1], most, least, borders);
-}
-
-/// The shortest start of a key that is greater than the one before it.
-fn shortest<'a>(before: &[u8], key: &'a [u8]) -> &'a [u8] {
-    let same = before.iter().zip(key).take_while(|(one, other)| one == other).count();
-    &key[..key.len().min(same + 1)]
 }

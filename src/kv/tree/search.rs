@@ -1,6 +1,6 @@
 //! Finds a key or a place within one node. Cells have no fixed length, so they are gone through one by one.
 
-use super::page::{BEGIN, Cell, cell, cells, text};
+use super::cells::{BEGIN, Cell, cell, cells, text};
 use std::cmp::Ordering;
 
 /// Where something is looked for, or done.
@@ -33,7 +33,7 @@ impl<'a> Sought<'a> {
 
 /// The first bytes of a key as a number; where two differ, the keys differ likewise.
 #[inline]
-fn start_of(key: &[u8]) -> u64 {
+pub(super) fn start_of(key: &[u8]) -> u64 {
     match key.first_chunk() {
         Some(first) => u64::from_be_bytes(*first),
         None => key.iter().rev().fold(0, |start, byte| start >> 8 | u64::from(*byte) << 56),
@@ -88,7 +88,7 @@ pub(super) fn child_of<'a>(page: &'a [u8], key: &[u8]) -> Option<Cell<'a>> {
     // The first one's key does not count.
     let (mut found, mut next, mut shape) = (BEGIN, cell(page, BEGIN)?.end, Shape::NONE);
     loop {
-        // Most of the time in a large collection goes here: numbers are passed over unread.
+        // Numbers are passed over unread.
         while let Some(bytes) = page.get(next..).and_then(<[u8]>::first_chunk::<16>) {
             let first = u64::from_le_bytes(*bytes.first_chunk()?);
             if first & shape.mask != shape.bits {
@@ -119,7 +119,7 @@ pub(super) fn counted_child_of<'a>(page: &'a [u8], key: &[u8]) -> Option<(Cell<'
 }
 
 /// Whether the children have no keys, as in a list. In other trees only the first may have none.
-fn is_keyless(page: &[u8]) -> bool {
+pub(super) fn is_keyless(page: &[u8]) -> bool {
     cells(page, BEGIN).nth(1).is_some_and(|second| second.key.is_empty())
 }
 
@@ -191,7 +191,7 @@ pub(super) fn place(page: &[u8], seek: Seek<'_>, count: u64) -> (usize, u64, boo
 
 #[cfg(test)]
 mod tests {
-    use super::super::page::{INNER, put_child};
+    use super::super::cells::{INNER, put_child};
     use super::*;
     use proptest::prelude::*;
 

@@ -11,8 +11,12 @@ use std::collections::BTreeMap;
 struct Store(BTreeMap<u64, Bytes>, Effort, Option<u32>);
 
 impl Nodes for Store {
-    fn node(&self, _: u64, number: u64) -> Option<Bytes> {
-        self.0.get(&number).cloned()
+    fn node(&self, _: u64, number: u64) -> Option<Page> {
+        let mut page = Page::from(self.0.get(&number)?.clone());
+        if number.is_multiple_of(2) {
+            page.signposts();
+        }
+        Some(page)
     }
 
     fn effort(&self) -> &Effort {
@@ -42,9 +46,9 @@ impl Grown {
     }
 
     fn store(&mut self) {
-        for (number, bytes) in self.trunk.take_changed() {
-            match bytes {
-                Some(bytes) => self.store.0.insert(number, Bytes::from(bytes)),
+        for (number, page) in self.trunk.take_changed() {
+            match page {
+                Some(page) => self.store.0.insert(number, page.into_bytes()),
                 None => self.store.0.remove(&number),
             };
         }
@@ -79,7 +83,7 @@ impl Grown {
     /// Nodes are neither too large nor, but for a few, nearly empty.
     fn check_nodes(&self) {
         for node in self.store.0.values() {
-            assert!(node.len() <= NODE_BYTES_MAX || !page::has_several(node), "{}", node.len());
+            assert!(node.len() <= NODE_BYTES_MAX || !cells::has_several(node), "{}", node.len());
         }
         let (nodes, held) = (self.store.0.len(), self.trunk.bytes as usize);
         assert!(nodes < 8 || held / nodes > NODE_BYTES_MIN / 2, "{nodes} nodes hold {held} bytes");
@@ -197,7 +201,7 @@ proptest! {
     #[test]
     fn damaged_leaves_do_not_panic(bytes in prop::collection::vec(any::<u8>(), 0..300), key: u8) {
         let mut row = vec![99];
-        page::put_text(&[&[LEAF][..], &bytes].concat(), &mut row);
+        cells::put_text(&[&[LEAF][..], &bytes].concat(), &mut row);
         let tree = Tree::read(&Bytes::from(row), &mut 0).unwrap();
         let mut tree = Grown { tree, ..Grown::default() };
         let _ = (tree.reader().get(&[key]), tree.reader().rank(&[key]));

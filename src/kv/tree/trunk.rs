@@ -1,20 +1,20 @@
 //! The nodes that the trees of one key share: numbered, never twice, and changed in memory until the
 //! key is written.
 
-use super::page::{Page, Seen, put_number};
+use super::cells::put_number;
+use super::page::{Page, Seen};
 use crate::effort::{Cost, Effort};
 use crate::kv::answer::{DamagedRow, Fault};
-use bytes::Bytes;
 use foldhash::fast::FixedState;
 use indexmap::IndexMap;
 
 /// Nodes by their numbers, as they were first changed; `None` of those that are gone.
-type Changed = IndexMap<u64, Option<Vec<u8>>, FixedState>;
+type Changed = IndexMap<u64, Option<Page>, FixedState>;
 
 /// From where nodes are read.
 pub(in crate::kv) trait Nodes {
     /// A node as it was stored; `None` if there is none.
-    fn node(&self, tree: u64, number: u64) -> Option<Bytes>;
+    fn node(&self, tree: u64, number: u64) -> Option<Page>;
 
     /// So many more bytes of nodes are in memory until they are written.
     fn changed(&self, _bytes: usize) {}
@@ -43,6 +43,13 @@ pub(in crate::kv) struct Trunk {
     pub(super) untold: usize,
 }
 
+/// Where a node that was taken out belongs.
+pub(super) struct Taken {
+    number: u64,
+    /// Among the changed ones, if it is known to be one.
+    place: Option<usize>,
+}
+
 impl Trunk {
     pub(in crate::kv) fn new(id: u64, next: u64, bytes: u64) -> Self {
         Self { id, next, bytes, ..Self::default() }
@@ -55,32 +62,38 @@ impl Trunk {
     /// Looks at a node.
     pub(super) fn look(&self, nodes: &dyn Nodes, number: u64) -> Result<Seen<'_>, Fault> {
         match self.changed.get(&number) {
-            Some(Some(bytes)) => Ok(Seen::Changed(bytes)),
+            Some(Some(page)) => Ok(page.look()),
             Some(None) => Err(DamagedRow("collections").into()),
-            None => stored(nodes, self.id, number).map(Seen::Stored),
+            None => stored(nodes, self.id, number).map(Seen::Owned),
         }
     }
 
-    /// Takes a node out; it has to be put back, or is gone.
-    pub(super) fn take(&mut self, nodes: &dyn Nodes, number: u64) -> Result<Page, Fault> {
-        let page = match self.changed.get_mut(&number).map(Option::take) {
-            Some(Some(bytes)) => Page::Changed(bytes),
-            Some(None) => return Err(DamagedRow("collections").into()),
-            None => Page::Stored(stored(nodes, self.id, number)?),
+    /// Takes a node out; it has to be put back, renewed, or dropped.
+    #[inline(always)]
+    pub(super) fn take(&mut self, nodes: &dyn Nodes, number: u64) -> Result<(Taken, Page), Fault> {
+        let (place, page) = match self.changed.get_full_mut(&number) {
+            Some((place, _, page)) => (Some(place), page.take().ok_or(DamagedRow("collections"))?),
+            None => (None, stored(nodes, self.id, number)?),
         };
         self.bytes = self.bytes.saturating_sub(page.len() as u64);
-        Ok(page)
+        Ok((Taken { number, place }, page))
     }
 
     /// Puts a node back.
-    pub(super) fn put(&mut self, number: u64, page: Page) {
-        self.bytes += page.len() as u64;
-        if let Page::Changed(bytes) = page {
-            let length = bytes.len();
-            if self.changed.insert(number, Some(bytes)).is_none() {
-                self.untold += length;
-            }
+    #[inline(always)]
+    pub(super) fn put(&mut self, Taken { number, place }: Taken, page: Page) {
+        let length = page.len();
+        self.bytes += length as u64;
+        if let Some(place) = place {
+            self.changed[place] = Some(page);
+        } else if page.is_changed() && self.changed.insert(number, Some(page)).is_none() {
+            self.untold += length;
         }
+    }
+
+    /// A node that was taken out has these bytes now.
+    pub(super) fn renew(&mut self, number: u64, bytes: Vec<u8>) {
+        self.put(Taken { number, place: None }, Page::changed(bytes));
     }
 
     /// A node that was taken out is no more.
@@ -93,7 +106,7 @@ impl Trunk {
         let number = self.next;
         self.next += 1;
         self.added += 1;
-        self.put(number, Page::Changed(bytes));
+        self.renew(number, bytes);
         number
     }
 
@@ -118,8 +131,9 @@ impl Trunk {
     }
 }
 
-fn stored(nodes: &dyn Nodes, tree: u64, number: u64) -> Result<Bytes, Fault> {
+#[inline]
+fn stored(nodes: &dyn Nodes, tree: u64, number: u64) -> Result<Page, Fault> {
     let page = nodes.node(tree, number);
-    nodes.effort().spend(Cost::Row(page.as_ref().map_or(0, Bytes::len)));
+    nodes.effort().spend(Cost::Row(page.as_ref().map_or(0, |page| page.len())));
     page.filter(|page| !page.is_empty()).ok_or_else(|| DamagedRow("collections").into())
 }

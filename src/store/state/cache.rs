@@ -8,24 +8,28 @@
 //! go when a hand that circles over all finds them unused since it last came by (CLOCK).
 
 use super::batch::{BatchNumber, ROW_OVERHEAD_BYTES, Value, checked_length};
+use super::index::RowIndex;
+use super::places::Places;
 use super::warm::warm;
 use bytes::Bytes;
 use foldhash::fast::RandomState;
-use hashbrown::HashTable;
-use std::hash::BuildHasher;
+use std::hash::{BuildHasher, Hasher};
 
-/// Where a row is, for as long as it stays, or until [`RowCache::close_gaps`].
+/// Where a row is, for as long as it stays.
 pub(super) type RowId = u32;
+
+/// The hand spares no more used rows for each that goes: there may be millions, and all used.
+const SPARED_MAX: usize = 256;
 
 /// See the module.
 #[derive(Default)]
 pub(super) struct RowCache {
-    /// With half of each hash, so that it grows without a look at any row.
-    index: HashTable<(RowId, u32)>,
+    index: RowIndex,
     hasher: RandomState,
-    rows: Vec<Row>,
-    free: Vec<RowId>,
-    hand: usize,
+    rows: Places<Row>,
+    hand: RowId,
+    /// Where a row was found last. Another may be there by now.
+    last: RowId,
     bytes: usize,
 }
 
@@ -67,6 +71,11 @@ impl Row {
         self.buffer.capacity() + large + ROW_OVERHEAD_BYTES
     }
 
+    /// Whether a store has it that has the batches up to this one.
+    fn may_go(&self, written: BatchNumber) -> bool {
+        self.batch <= written && !self.buffer.is_empty()
+    }
+
     fn write(&mut self, key: &[u8], value: Value<'_>) {
         let small = if let Value::Small(small) = value { small } else { &[] };
         let (needed, room) = (key.len() + small.len(), self.buffer.capacity());
@@ -88,18 +97,29 @@ impl Row {
 impl RowCache {
     /// The row of a key, which counts as used from now on.
     pub(super) fn find(&mut self, key: &[u8]) -> Option<RowId> {
-        let hash = self.hash(key);
-        let is_it = |&(id, other): &(RowId, u32)| other == hash && self.row(id).key() == key;
-        let (id, _) = *self.index.find(spread(hash), is_it)?;
-        self.rows[id as usize].is_used = true;
+        let id = self.index.find(self.hash(key), |id| self.row(id).key() == key)?;
+        self.rows[id].is_used = true;
+        self.last = id;
         Some(id)
+    }
+
+    /// The same for a key that was probably the last: most rows are read, and then written.
+    #[inline]
+    pub(super) fn find_again(&mut self, key: &[u8]) -> Option<RowId> {
+        let is_it = |row: &Row| row.is_used && row.key() == key;
+        if self.rows.get(self.last).is_some_and(is_it) { Some(self.last) } else { self.find(key) }
+    }
+
+    /// The memory that all rows take, about.
+    pub(super) fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// Brings what it has of these keys into the processor's caches. Each of the three waits has a short loop of
     /// its own, in which the processor goes on to the next keys meanwhile.
-    pub(super) fn warm(&self, keys: impl Iterator<Item = Vec<u8>>) {
-        let hashes: Vec<_> = keys.map(|key| self.hash(&key)).collect();
-        let found = |hash: u32| Some(self.index.find(spread(hash), |(_, other)| *other == hash)?.0);
+    pub(super) fn warm(&self, keys: impl Iterator<Item: AsRef<[u8]>>) {
+        let hashes: Vec<_> = keys.map(|key| self.hash(key.as_ref())).collect();
+        let found = |hash| self.index.find(hash, |_| true);
         let ids: Vec<_> = hashes.into_iter().filter_map(found).collect();
         self.warm_rows(&ids);
     }
@@ -110,8 +130,14 @@ impl RowCache {
         rows.into_iter().for_each(warm);
     }
 
+    #[inline]
     pub(super) fn row(&self, id: RowId) -> &Row {
-        &self.rows[id as usize]
+        &self.rows[id]
+    }
+
+    /// That of whichever row is there by now.
+    pub(super) fn batch_at(&self, id: RowId) -> Option<BatchNumber> {
+        self.rows.get(id).map(|row| row.batch)
     }
 
     /// Adds a key that has no row.
@@ -120,18 +146,14 @@ impl RowCache {
         let mut row = Row { batch, hash, key_bytes, ..Row::default() };
         row.write(key, value);
         self.bytes += row.bytes();
-        let id = self.free.pop().unwrap_or_else(|| {
-            self.rows.push(Row::default());
-            (self.rows.len() - 1) as RowId
-        });
-        self.rows[id as usize] = row;
-        self.index.insert_unique(spread(hash), (id, hash), |(_, hash)| spread(*hash));
+        let id = self.rows.add(row);
+        self.index.add(hash, id);
         id
     }
 
     /// Gives the row of this key another value.
     pub(super) fn write(&mut self, id: RowId, key: &[u8], value: Value<'_>, batch: BatchNumber) {
-        let row = &mut self.rows[id as usize];
+        let row = &mut self.rows[id];
         self.bytes -= row.bytes();
         row.write(key, value);
         row.batch = batch;
@@ -140,50 +162,56 @@ impl RowCache {
 
     /// Nothing certain is known of its key any more.
     pub(super) fn forget(&mut self, id: RowId) {
-        let row = std::mem::take(&mut self.rows[id as usize]);
-        let entry = self.index.find_entry(spread(row.hash), |(other, _)| *other == id);
-        entry.expect("each row is in the index").remove();
+        let row = self.rows.remove(id);
+        self.index.remove(row.hash, id);
         self.bytes -= row.bytes();
-        self.free.push(id);
     }
 
     /// Lets rows go until there are so many bytes, or none is left of the batches up to `written`.
     pub(super) fn shrink(&mut self, bytes_max: usize, written: BatchNumber) {
-        // After one round none counts as used.
-        for _ in 0..2 * self.rows.len() {
-            if self.bytes <= bytes_max {
-                return;
-            }
-            self.hand = if self.hand + 1 < self.rows.len() { self.hand + 1 } else { 0 };
-            let row = &mut self.rows[self.hand];
-            let is_used = std::mem::take(&mut row.is_used);
-            if !is_used && row.batch <= written && !row.buffer.is_empty() {
-                self.forget(self.hand as RowId);
+        let (mut rounds, mut spared) = (0, 0);
+        // After one whole round none counts as used.
+        while self.bytes > bytes_max && rounds <= 2 {
+            let Some(id) = self.rows.first_from(self.hand) else {
+                (self.hand, rounds) = (0, rounds + 1);
+                continue;
+            };
+            self.hand = id + 1;
+            let row = &mut self.rows[id];
+            if std::mem::take(&mut row.is_used) && spared < SPARED_MAX {
+                spared += 1;
+            } else if row.may_go(written) {
+                self.forget(id);
+                spared = 0;
             }
         }
     }
 
-    /// Gives back the memory for the places of rows that have gone, if those are most. The others move.
-    pub(super) fn close_gaps(&mut self) {
-        if self.free.len() * 4 <= self.rows.len() * 3 {
-            return;
+    /// Looks at so many places from this one on, and lets the dead rows of the batches up to `written` go. Where to go
+    /// on, unless those were the last.
+    pub(super) fn sweep(
+        &mut self,
+        mut from: RowId,
+        places: usize,
+        written: BatchNumber,
+        is_dead: impl Fn(&[u8]) -> bool,
+    ) -> Option<RowId> {
+        for _ in 0..places {
+            let id = self.rows.first_from(from)?;
+            if self.rows[id].may_go(written) && is_dead(self.rows[id].key()) {
+                self.forget(id);
+            }
+            from = id + 1;
         }
-        self.rows.retain(|row| !row.buffer.is_empty());
-        self.rows.shrink_to_fit();
-        (self.index, self.free) = (HashTable::with_capacity(self.rows.len()), Vec::new());
-        for (id, Row { hash, .. }) in (0..).zip(&self.rows) {
-            self.index.insert_unique(spread(*hash), (id, *hash), |(_, hash)| spread(*hash));
-        }
+        self.rows.first_from(from)
     }
 
     fn hash(&self, key: &[u8]) -> u32 {
-        self.hasher.hash_one(key) as u32
+        // Not `hash_one`, which adds the length once more.
+        let mut hasher = self.hasher.build_hasher();
+        hasher.write(key);
+        hasher.finish() as u32
     }
-}
-
-/// The table takes a place from the lowest bits of a hash and a tag from the highest.
-fn spread(hash: u32) -> u64 {
-    u64::from(hash) << 32 | u64::from(hash)
 }
 
 #[cfg(test)]
@@ -210,14 +238,13 @@ mod tests {
     #[test]
     fn when_most_rows_have_gone_their_places_go_too() {
         let mut cache = RowCache::default();
-        let keys: Vec<_> = (0..1_000_u32).map(u32::to_be_bytes).collect();
+        let keys: Vec<_> = (0..100_000_u32).map(u32::to_be_bytes).collect();
         let ids = Vec::from_iter(keys.iter().map(|key| cache.add(key, Value::Small(key), WRITTEN)));
-        ids.into_iter().filter(|id| id % 10 > 0).for_each(|id| cache.forget(id));
-        cache.close_gaps();
-        assert!(cache.rows.capacity() < 200 && cache.index.capacity() < 200);
+        ids.into_iter().skip(1_000).for_each(|id| cache.forget(id));
+        assert!(cache.rows.first_from(2_000).is_none() && cache.index.capacity() < 20_000);
         for (number, key) in keys.iter().enumerate() {
             let value = cache.find(key).and_then(|id| cache.row(id).value().kept());
-            assert_eq!(value.as_deref(), (number % 10 == 0).then_some(&key[..]));
+            assert_eq!(value.as_deref(), (number < 1_000).then_some(&key[..]));
         }
     }
 
@@ -232,7 +259,7 @@ mod tests {
             assert!(cache.find(b"hot").is_some(), "after {n} others");
         }
         assert_eq!(cache.find(&0u32.to_be_bytes()), None);
-        assert!(cache.rows.len() < 20_000 / 200 + 2, "{} are more than fit", cache.rows.len());
+        assert!(cache.bytes <= 20_000 && cache.rows.first_from(2_000).is_none());
         cache.shrink(0, WRITTEN);
         assert!(cache.find(b"hot").is_none() && cache.find(b"on its way").is_some());
     }

@@ -12,18 +12,21 @@
 //! stay is limited. So the apply thread's turn is: apply; freeze and submit if [`Overlay::can_freeze`];
 //! and while [`Overlay::must_wait`], wait for `written` and do nothing else.
 
+mod tidying;
+
 use super::batch::{BatchNumber, FrozenBatch, OverlayId, Value, is_key};
 use super::cache::{RowCache, RowId};
 use super::changed::Changed;
 use super::freezing::Freezing;
 use super::layers::merged;
 use super::room::{OverlayRoom, Share};
+use super::shelf::Shelf;
 use super::store::{StateError, StateStore};
 use crate::ids::{GroupId, Index};
 use crate::limits;
-use crate::rows::{Glance, Rows};
+use crate::rows::{Glance, PartKey, Rows, Signposts};
 use bytes::Bytes;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
 
@@ -35,14 +38,20 @@ const READ_BYTES_MAX: usize = 128 * 1024;
 const LITTLE_BYTES: usize = 1024 * 1024;
 /// Rows are hot if there was one change of an active row for each so many of them.
 const ROWS_PER_REWRITE: usize = 16;
-/// Removed rows that leave the cache at a time, besides as many as were removed since: commands wait meanwhile.
-const FORGOTTEN_ROWS: usize = 256;
+/// The shelf may take one of so many parts of the cache's room.
+const PARTS_OF_SHELF: usize = 8;
+/// After so many rows in a row that were in the cache, nothing waits for the disk. The store cannot tell: it is not
+/// asked any more.
+const HITS_WITHOUT_DISK: u64 = 4096;
 
 /// Rows applied and not yet written. See the module.
 pub struct Overlay {
     id: OverlayId,
     store: Arc<dyn StateStore>,
     cache: RefCell<RowCache>,
+    shelf: RefCell<Shelf>,
+    /// Rows that were found in the cache since one was not.
+    hits: Cell<u64>,
     active: Active,
     /// Oldest first.
     frozen: VecDeque<Frozen>,
@@ -52,6 +61,12 @@ pub struct Overlay {
     removed: Vec<(BatchNumber, RowId)>,
     /// Removals since some of them left.
     removals: usize,
+    /// Of the rows that have died since the last sweep began.
+    dead_bytes: u64,
+    /// Where that goes on.
+    unswept: Option<RowId>,
+    /// What the cache still has of a share that was larger.
+    borrowed_bytes: usize,
     /// The first read of the store that failed.
     error: OnceLock<StateError>,
     room: Arc<OverlayRoom>,
@@ -99,7 +114,12 @@ impl Overlay {
             last_frozen: BatchNumber(0),
             removed: Vec::new(),
             removals: 0,
+            dead_bytes: 0,
+            unswept: None,
+            borrowed_bytes: 0,
             cache: RefCell::default(),
+            shelf: RefCell::default(),
+            hits: Cell::new(0),
             error: OnceLock::new(),
             room,
             is_in_use: false,
@@ -119,7 +139,10 @@ impl Overlay {
             self.is_in_use = is_in_use;
             self.room.count(is_in_use);
         }
+        let had = (self.share.cache_bytes + self.borrowed_bytes)
+            .min(self.cache.get_mut().bytes() + self.shelf.get_mut().bytes());
         self.share = self.room.share(is_in_use);
+        self.borrowed_bytes = had.saturating_sub(self.share.cache_bytes);
         self.shrink();
     }
 
@@ -149,14 +172,22 @@ impl Overlay {
     /// Throws away the changes of keys with this prefix, and what was said of `group`.
     pub fn discard(&mut self, prefix: &[u8], group: GroupId) {
         self.active.applied.remove(&group);
-        self.take_back(prefix);
+        self.undo(prefix);
     }
 
-    /// The rows with this prefix are as they were at the last freeze. All that the store has leaves the cache.
+    /// The same for the rows alone, which may yet come to the store by another way: so all that it has of them leaves
+    /// the cache. That goes through all rows at once.
     pub fn take_back(&mut self, prefix: &[u8]) {
+        self.undo(prefix);
         let written = self.last_written();
+        self.cache.get_mut().sweep(0, usize::MAX, written, |key| key.starts_with(prefix));
+    }
+
+    /// The rows with this prefix are as they were at the last freeze.
+    fn undo(&mut self, prefix: &[u8]) {
         let cache = self.cache.get_mut();
         self.active.freezing = None;
+        self.shelf.take();
         for &id in self.active.rows.take().all() {
             let row = cache.row(id);
             if !row.key().starts_with(prefix) {
@@ -172,7 +203,6 @@ impl Overlay {
                 cache.add(&key, value, batch);
             }
         }
-        cache.shrink(0, written);
     }
 
     /// Does about so many bytes of the next freeze ahead of it; whether more of that is left.
@@ -217,31 +247,6 @@ impl Overlay {
             self.removed.extend(removed.into_iter().map(|id| (sent.number, id)));
         }
         self.shrink();
-    }
-
-    /// Lets some removed rows leave the cache: the store knows, and hardly any is asked for again.
-    pub fn forget_removed(&mut self) {
-        let (cache, most) =
-            (self.cache.get_mut(), FORGOTTEN_ROWS + std::mem::take(&mut self.removals));
-        for (batch, id) in self.removed.drain(self.removed.len().saturating_sub(most)..) {
-            // Unless it has been written again.
-            if cache.row(id).batch == batch {
-                cache.forget(id);
-            }
-        }
-        let names_rows = !self.removed.is_empty()
-            || !self.active.rows.get_mut().all().is_empty()
-            || self.frozen.iter().any(|one| !one.removed.is_empty());
-        if !names_rows {
-            cache.close_gaps();
-            self.removed.shrink_to_fit();
-        }
-    }
-
-    /// Whether [`Overlay::forget_removed`] has more to do.
-    #[must_use]
-    pub fn has_removed(&self) -> bool {
-        !self.removed.is_empty()
     }
 
     /// Bytes of all rows not yet written.
@@ -306,12 +311,17 @@ impl Overlay {
     /// Keeps the cache to its share, of which rows that have to stay leave a quarter to others.
     fn shrink(&self) {
         let most = self.share.cache_bytes.max(self.bytes() + self.share.cache_bytes / 4);
-        self.cache.borrow_mut().shrink(most, self.last_written());
+        let mut shelf = self.shelf.borrow_mut();
+        shelf.shrink(self.share.cache_bytes / PARTS_OF_SHELF);
+        self.cache
+            .borrow_mut()
+            .shrink(most + self.borrowed_bytes - shelf.bytes(), self.last_written());
     }
 
     fn set(&mut self, key: &[u8], value: Value<'_>) {
+        self.shelf.get_mut().remove(key);
         let (cache, batch) = (self.cache.get_mut(), BatchNumber(self.last_frozen.0 + 1));
-        let known = cache.find(key);
+        let (known, before) = (cache.find_again(key), cache.bytes());
         let id = known.unwrap_or_else(|| cache.add(key, value, batch));
         let row = cache.row(id);
         if known.is_some() && row.batch == batch {
@@ -325,7 +335,9 @@ impl Overlay {
             cache.write(id, key, value, batch);
         }
         self.active.bytes += cache.row(id).bytes();
-        self.shrink();
+        if cache.bytes() > before {
+            self.shrink();
+        }
     }
 
     /// The rows of `from..to` that the store does not have yet, removals too. They are copies, so that who
@@ -360,8 +372,10 @@ impl Rows for Overlay {
     fn look<T>(&self, key: &[u8], look: impl FnOnce(Glance<'_>) -> T) -> Option<T> {
         let known = self.cache.borrow_mut().find(key);
         if let Some(id) = known {
+            self.hits.update(|hits| hits + 1);
             return self.cache.borrow().row(id).value().glance().map(look);
         }
+        self.hits.set(0);
         let value = self.store.get(key).map_err(|error| self.error.set(error)).ok()?;
         if is_key(key) && value.as_ref().map_or(0, Bytes::len) <= READ_BYTES_MAX {
             self.cache.borrow_mut().add(key, Value::of(value.as_ref()), BatchNumber(0));
@@ -393,24 +407,41 @@ impl Rows for Overlay {
         }
     }
 
-    fn foresee(&self, keys: &mut dyn Iterator<Item = Vec<u8>>) {
+    fn foresee(&self, keys: impl Iterator<Item: AsRef<[u8]>>) {
         if self.waits_for_disk() {
-            keys.filter(|key| !self.is_at_hand(key)).for_each(|key| self.store.announce(&key));
+            keys.filter(|key| !self.is_at_hand(key.as_ref()))
+                .for_each(|key| self.store.announce(key.as_ref()));
         } else {
             self.cache.borrow().warm(keys);
         }
     }
 
     fn waits_for_disk(&self) -> bool {
-        self.store.waits_for_disk()
+        self.hits.get() < HITS_WITHOUT_DISK && self.store.waits_for_disk()
     }
 
     fn is_at_hand(&self, key: &[u8]) -> bool {
         self.cache.borrow_mut().find(key).is_some()
     }
 
+    #[inline]
+    fn shelved(&self, key: &PartKey) -> Option<(Bytes, Signposts)> {
+        self.shelf.borrow().get(key)
+    }
+
+    fn shelve(&self, key: &PartKey, node: impl FnOnce() -> Option<(Bytes, Signposts)>) {
+        if let Some(node) = node() {
+            self.shelf.borrow_mut().put(key, node);
+            self.shrink();
+        }
+    }
+
     fn put(&mut self, key: Vec<u8>, value: Bytes) {
         self.set(&key, Value::of(Some(&value)));
+    }
+
+    fn put_copy(&mut self, key: &[u8], value: &[u8]) {
+        self.set(key, Value::Small(value));
     }
 
     fn delete(&mut self, key: Vec<u8>) {

@@ -118,6 +118,7 @@ impl<S: ApplySink> Applier<S> {
     }
 
     pub(super) fn persisted(&mut self, token: u64, groups: Vec<(GroupId, Index)>) {
+        let before = self.live.so_far();
         while self.lives.front().is_some_and(|first| first.0 <= token) {
             for (group, life) in self.lives.pop_front().expect("just seen").1 {
                 self.live.publish(group, life);
@@ -142,5 +143,9 @@ impl<S: ApplySink> Applier<S> {
             });
         }
         self.sink.persisted(groups);
+        let after = self.live.so_far();
+        // Nobody has counted the bytes of a whole group.
+        let is_group = after.groups > before.groups;
+        self.overlay.have_died(if is_group { u64::MAX } else { after.bytes - before.bytes });
     }
 }

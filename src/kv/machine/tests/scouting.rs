@@ -30,8 +30,8 @@ impl Rows for OnDisk {
         self.rows.range(from, to, each);
     }
 
-    fn foresee(&self, keys: &mut dyn Iterator<Item = Vec<u8>>) {
-        self.announced.borrow_mut().extend(keys);
+    fn foresee(&self, keys: impl Iterator<Item: AsRef<[u8]>>) {
+        self.announced.borrow_mut().extend(keys.map(|key| key.as_ref().to_vec()));
     }
 
     fn waits_for_disk(&self) -> bool {

@@ -1,5 +1,6 @@
 //! Tests of an overlay on the model of a store.
 
+use super::tidying::{FORGOTTEN_ROWS, SWEPT_PLACES, YIELDED_BYTES};
 use super::*;
 use crate::store::state::tests::one_row;
 use crate::store::state::{Flaky, ModelStore, ROW_OVERHEAD_BYTES};
@@ -31,13 +32,15 @@ enum Op {
     /// The state thread writes the oldest frozen batch; the overlay hears of it later.
     Write,
     Hear,
+    /// Whatever may leave the cache seems dead.
+    Sweep,
     Get(u8),
     Range(u8, u8, u8),
 }
 
-/// Keys in the order of their numbers, ten in each space.
+/// Keys in the order of their numbers, ten in each space. They are as long as those of nodes.
 fn row(number: u8) -> Vec<u8> {
-    [&[0; 8][..], &[number / 10, number]].concat()
+    [&[0; 8][..], &[number / 10, number], &[0; 22]].concat()
 }
 
 fn op() -> impl Strategy<Value = Op> {
@@ -50,6 +53,7 @@ fn op() -> impl Strategy<Value = Op> {
         1 => (0..40u8).prop_map(Op::Discard),
         2 => Just(Op::Write),
         2 => Just(Op::Hear),
+        1 => Just(Op::Sweep),
         3 => (0..40u8).prop_map(Op::Get),
         3 => (0..40u8, 0..45u8, 1..40u8).prop_map(|(from, to, most)| Op::Range(from, to, most)),
     ]
@@ -59,7 +63,7 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 512, ..ProptestConfig::default() })]
 
     #[test]
-    fn an_overlay_is_a_map(ops in prop::collection::vec(op(), 1..200), cache in 0..9_000usize) {
+    fn an_overlay_is_a_map(ops in prop::collection::vec(op(), 1..200), cache in prop_oneof![0..9_000usize, 0..200_000usize]) {
         let store = ModelStore::default();
         let room = Arc::new(OverlayRoom::new(usize::MAX, cache));
         let mut overlay = Overlay::one_of(OverlayId(0), Arc::new(store.clone()), room);
@@ -101,12 +105,20 @@ proptest! {
                     if let Some(number) = unheard.take() {
                         overlay.written(number);
                     } else {
-                        overlay.forget_removed();
+                        overlay.tidy(|_| false);
                     }
+                }
+                Op::Sweep => {
+                    overlay.have_died(u64::MAX);
+                    overlay.tidy(|_| true);
                 }
                 Op::Get(key) => {
                     let got = overlay.get(&row(key)).map(|value| value.to_vec());
                     prop_assert_eq!(got.as_ref(), model.get(&row(key)));
+                    let node = row(key).try_into().expect("it is as long");
+                    let shelved = overlay.shelved(&node).map(|(value, _)| value.to_vec());
+                    prop_assert!(shelved.is_none() || shelved == got);
+                    overlay.shelve(&node, || Some((got?.into(), Signposts::default())));
                 }
                 Op::Range(from, to, most) => {
                     let mut got = Vec::new();
@@ -150,8 +162,8 @@ fn a_removed_row_leaves_the_cache_once_the_store_knows() {
     let frozen = overlay.freeze().expect("rows");
     overlay.put(row(2), Bytes::from_static(b"again"));
     overlay.written(frozen.number);
-    overlay.forget_removed();
-    assert!(!overlay.has_removed());
+    overlay.tidy(|_| false);
+    assert!(!overlay.is_untidy());
     // Behind its back, to see who answers.
     let rows = [row(1), row(2)].map(|key| Arc::new(one_row(&key, "stored")));
     store.write(&rows).expect("writes");
@@ -170,8 +182,65 @@ fn removed_rows_leave_the_cache_as_fast_as_they_come_however_many_batches_wait()
             overlay.freeze().expect("rows");
         }
         overlay.written(overlay.last_frozen);
-        overlay.forget_removed();
-        assert!(!overlay.has_removed());
+        overlay.tidy(|_| false);
+        assert!(!overlay.is_untidy());
     }
     assert_eq!(keys.iter().find_map(|key| overlay.cache.get_mut().find(key)), None);
+}
+
+/// One whose cache has so many rows, which the store has too.
+fn filled(room: &Arc<OverlayRoom>, rows: usize) -> Overlay {
+    let mut overlay = Overlay::one_of(OverlayId(0), Arc::new(ModelStore::default()), room.clone());
+    overlay.share_room(true);
+    (0..rows).for_each(|row| overlay.put_copy(&row.to_le_bytes(), &[0; 920]));
+    let frozen = overlay.freeze().expect("rows");
+    overlay.store.write(&[frozen.batch]).expect("writes");
+    overlay.written(frozen.number);
+    overlay
+}
+
+/// KiB of the cache after each step, which is its number of rows.
+fn tidied(overlay: &mut Overlay, is_dead: fn(&[u8]) -> bool) -> Vec<usize> {
+    let step = || {
+        overlay.share_room(true);
+        overlay.is_untidy().then(|| overlay.tidy(is_dead))?;
+        Some(overlay.cache.get_mut().bytes() / 1024)
+    };
+    std::iter::from_fn(step).take(100).collect()
+}
+
+#[test]
+fn dead_rows_leave_the_cache_in_steps_once_they_are_many() {
+    let mut overlay = filled(&Arc::default(), 3 * SWEPT_PLACES);
+    let is_dead = |key: &[u8]| key[0].is_multiple_of(2);
+    overlay.have_died(100_000);
+    assert!(!overlay.is_untidy());
+    overlay.have_died(100_000);
+    assert_eq!(tidied(&mut overlay, is_dead), [5, 4, 3].map(|halves| halves * SWEPT_PLACES / 2));
+}
+
+#[test]
+fn a_cache_whose_share_is_halved_shrinks_in_steps() {
+    let (room, step) =
+        (Arc::new(OverlayRoom::new(usize::MAX, 8 * YIELDED_BYTES)), YIELDED_BYTES / 1024);
+    let mut overlay = filled(&room, 7 * step);
+    room.count(true);
+    assert_eq!(tidied(&mut overlay, |_| false), [6, 5, 4].map(|steps| steps * step));
+}
+
+#[test]
+fn rows_that_were_taken_back_are_read_anew_and_others_stay() {
+    let mut overlay = Overlay::new(Arc::new(ModelStore::default()));
+    assert_eq!([b"a", b"b"].map(|key| overlay.get(key)), [None, None]);
+    overlay.take_back(b"a");
+    assert_eq!([b"a", b"b"].map(|key| overlay.is_at_hand(key)), [false, true]);
+}
+
+#[test]
+fn nothing_waits_for_a_slow_disk_while_all_rows_are_cached() {
+    let overlay = Overlay::new(Arc::new(ModelStore::default().slow(true)));
+    (0..=HITS_WITHOUT_DISK).for_each(|_| _ = overlay.get(b"a"));
+    assert!(!overlay.waits_for_disk());
+    overlay.get(b"b");
+    assert!(overlay.waits_for_disk());
 }
