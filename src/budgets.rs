@@ -15,13 +15,16 @@ const ROW_CACHE_FULL: u64 = 896 * MIB;
 /// So has the overlay: a row that is changed again while it is there is stored once.
 const OVERLAY_FULL: u64 = 1024 * MIB;
 
-/// Of what there is beyond [`MEMORY_FULL`] each cache takes one of so many parts. The kernel's cache of files has
+/// Of what there is beyond [`MEMORY_FULL`] the caches take one of so many parts. The kernel's cache of files has
 /// use for the rest.
-const PARTS_OF_PLENTY: u64 = 8;
+const PARTS_FOR_ROWS: u64 = 2;
+const PARTS_FOR_BLOCKS: u64 = 8;
 /// Of all memory, [`Budgets::seldom`] is one of so many parts.
 const PARTS_SELDOM: u64 = 8;
-/// The row cache takes no more of it: an apply thread stands still while its index grows.
-const ROW_CACHE_MORE_MAX: u64 = 192 * MIB;
+/// The row cache takes no more of it: an apply thread stands still while a part of its index grows.
+const ROW_CACHE_MORE_MAX: u64 = 64 * 1024 * MIB;
+/// It is no larger where other programs may need the memory, or the node itself does.
+pub(crate) const ROW_CACHE_MODEST: usize = 256 * MIB as usize;
 
 /// See the module's first lines. Bytes, where nothing else is said.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -80,13 +83,13 @@ impl Budgets {
             let bytes = grown(16 * MIB, full as u64, full_from);
             usize::try_from(bytes).expect("no more than the full size")
         };
-        let more = memory.saturating_sub(MEMORY_FULL) / PARTS_OF_PLENTY;
+        let more = memory.saturating_sub(MEMORY_FULL);
         Self {
             memory,
             overlay: rows(limits::OVERLAY_BYTES_MAX, OVERLAY_FULL),
             row_cache: rows(limits::ROW_CACHE_BYTES, ROW_CACHE_FULL)
-                + more.min(ROW_CACHE_MORE_MAX) as usize,
-            block_cache: part(16 * MIB, limits::BLOCK_CACHE_BYTES) + more,
+                + (more / PARTS_FOR_ROWS).min(ROW_CACHE_MORE_MAX) as usize,
+            block_cache: part(16 * MIB, limits::BLOCK_CACHE_BYTES) + more / PARTS_FOR_BLOCKS,
             memtable: part(12 * MIB, limits::MEMTABLE_BYTES),
             table: part(8 * MIB, limits::TABLE_BYTES),
             level0_runs: number(6, limits::LEVEL0_RUNS_MAX),
@@ -100,6 +103,13 @@ impl Budgets {
             window: bytes(8, limits::WINDOW_BYTES_MAX),
             clients: number(2_500, limits::CONNECTIONS_MAX),
         }
+    }
+
+    /// The same for the memory of a machine or container, of which nobody has said that it is the node's own.
+    #[must_use]
+    pub fn of_shared(memory: u64) -> Self {
+        let own = Self::of(memory);
+        Self { row_cache: own.row_cache.min(ROW_CACHE_MODEST), ..own }
     }
 }
 
@@ -148,9 +158,10 @@ mod tests {
         assert_eq!(full.clients, limits::CONNECTIONS_MAX);
         assert_eq!(Budgets::of(ROW_CACHE_FULL).row_cache, limits::ROW_CACHE_BYTES);
         let memory = MEMORY_FULL + 8_000 * MIB;
-        let (row_cache, block_cache) = (256 * MIB as usize, full.block_cache + 1_000 * MIB);
+        let (row_cache, block_cache) = (4_064 * MIB as usize, full.block_cache + 1_000 * MIB);
         let seldom = 1_024 * MIB as usize;
         assert_eq!(Budgets::of(memory), Budgets { memory, row_cache, block_cache, seldom, ..full });
+        assert_eq!(Budgets::of_shared(memory).row_cache, 256 * MIB as usize);
     }
 
     #[test]

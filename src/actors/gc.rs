@@ -1,5 +1,5 @@
 //! The GC worker: keeps what is stored in bounds. It has the state persisted, so that logs may
-//! forget; has the space of dead rows given back; and watches the disk's free space.
+//! forget; has the space of dead rows given back; and watches the disk's free space, and memory.
 //!
 //! What died is estimated, from what was forgotten and from how much less is alive than once was.
 //! The store looks for itself what is worth a rewrite; this only says when to look.
@@ -13,7 +13,7 @@ use crate::actors::shared::Shared;
 use crate::actors::supervision::{Restarts, guarded};
 use crate::limits;
 use crate::store::home::{Home, RESERVE_FROM_BYTES, free_bytes};
-use crate::store::state::{Command, StateHandle};
+use crate::store::state::{Command, OverlayRoom, StateHandle};
 use crate::time::MonoMillis;
 use actix::prelude::*;
 use std::path::PathBuf;
@@ -200,6 +200,8 @@ pub(super) struct GcSeed {
     pub state: StateHandle,
     /// Which prefixes of rows are alive.
     pub live: Arc<crate::actors::apply::Live>,
+    /// What the row caches may take.
+    pub room: Arc<OverlayRoom>,
     /// The data directory.
     pub home: Arc<Home>,
     /// Its path.
@@ -268,7 +270,13 @@ impl GcWorker {
             self.carry_out(step, &seen);
         }
         let version = shared.routing().map_or(0, |routing| routing.table().version.0);
-        metrics::process(process::resident_bytes(), free, self.gc.is_low(), version);
+        let resident = process::resident_bytes();
+        metrics::process(resident, free, self.gc.is_low(), version);
+        if self.seed.room.heed(resident, shared.budgets.memory) {
+            tracing::info!(resident, "memory is short: fewer rows are cached for a while");
+            // So those hear of it that have no work.
+            self.seed.apply.persist();
+        }
     }
 
     fn carry_out(&mut self, step: GcStep, seen: &Seen) {

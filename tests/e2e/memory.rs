@@ -263,6 +263,25 @@ fn small_nodes_bear_a_dump_that_unpacks_to_millions_of_fields() {
 }
 
 #[test]
+fn a_node_that_is_given_much_caches_much_until_it_is_flushed() {
+    let cluster = Cluster::start_with(gate::whole(), &["--memory", "4GiB"]);
+    let (mut client, process) = (cluster.client(1), cluster.process(1));
+    for hundred in 0..1_500 {
+        let set = |key| request(&[b"SET", format!("{hundred}:{key}").as_bytes(), &[7; 4_000]]);
+        client.send(&Vec::from_iter((0..100).flat_map(set))).expect("it is taken");
+        (0..100).for_each(|_| assert!(!client.read().expect("an answer").is_error()));
+    }
+    let full = resident_bytes(process);
+    assert!(full > 150_000 * 4_000, "{} MiB", full / MIB);
+    assert!(!client.line("FLUSHALL").is_error());
+    let deadline = Instant::now() + Duration::from_secs(120);
+    while resident_bytes(process) > full / 2 {
+        assert!(Instant::now() < deadline, "{} of {full} bytes stay", resident_bytes(process));
+        thread::sleep(Duration::from_millis(200));
+    }
+}
+
+#[test]
 fn metrics_that_nobody_reads_take_no_memory() {
     let cluster = Cluster::start();
     let mut client = cluster.client(1);

@@ -99,10 +99,16 @@ fn budgets(given: Option<u64>) -> Budgets {
             memory / MIB,
             MEMORY_MIN / MIB
         );
-    } else {
-        tracing::info!("up to {} MiB of memory", memory / MIB);
     }
-    Budgets::of(memory)
+    let budgets = if given.is_some() { Budgets::of(memory) } else { Budgets::of_shared(memory) };
+    let advice =
+        if budgets == Budgets::of(memory) { "" } else { "; with --memory more are cached" };
+    tracing::info!(
+        "up to {} MiB of memory, {} of them for rows{advice}",
+        memory / MIB,
+        budgets.row_cache as u64 / MIB
+    );
+    budgets
 }
 
 /// What a node has before anything runs.
@@ -239,6 +245,7 @@ async fn start(
         apply: threads.apply.clone(),
         state: threads.state.handle(),
         live: threads.live.clone(),
+        room: threads.room.clone(),
         home,
         dir,
     });

@@ -23,6 +23,7 @@ pub(super) struct Threads {
     pub(super) log: LogHandle,
     pub(super) state: StateThread,
     pub(super) live: Arc<Live>,
+    pub(super) room: Arc<OverlayRoom>,
     /// What the config group here has applied last.
     pub(super) tables: watch::Receiver<Option<Arc<Table>>>,
     apply_threads: Vec<ApplyThread>,
@@ -59,7 +60,7 @@ impl Threads {
         let events = NodeLogEvents::new(shared.clone(), fatal.clone());
         let log_thread = LogThread::spawn(log, Box::new(events))?;
         let log = LogHandle::new(log_thread.handle());
-        Ok(Self { apply, log, state, live, tables, apply_threads, log_thread })
+        Ok(Self { apply, log, state, live, room, tables, apply_threads, log_thread })
     }
 
     /// Blocks until they have finished what they were given.

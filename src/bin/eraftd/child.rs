@@ -13,7 +13,7 @@ use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::time::{Duration, Instant};
 
-/// What a node takes of the machine's memory at most, bytes: enough for its hot buffers.
+/// What a node takes of the machine's memory at most unless told, bytes: enough for its hot buffers.
 const MEMORY_MAX: u64 = 1024 * 1024 * 1024;
 /// The pause before a dead node is started again; it doubles up to the second figure.
 const BACK_OFF: (Duration, Duration) = (Duration::from_millis(100), Duration::from_secs(5));
@@ -31,6 +31,8 @@ pub(crate) struct Passed {
     pub(crate) lease_reads: bool,
     /// `--thrift`.
     pub(crate) thrift: Option<u64>,
+    /// `--memory`.
+    pub(crate) memory: Option<Size>,
     /// `--http-changes`.
     pub(crate) http_changes: bool,
     /// `--log`.
@@ -166,7 +168,7 @@ fn spawn(dir: &Path, whole: &Plan, node: &DevNode, passed: &Passed) -> Result<Ch
         .stderr(err);
     // They share this machine, or the container, with whatever is developed here.
     let share = memory_limit() / whole.nodes.len().max(1) as u64;
-    let memory = Size(share.min(MEMORY_MAX));
+    let memory = passed.memory.unwrap_or(Size(share.min(MEMORY_MAX)));
     command.args(["--memory", &memory.to_string()]);
     if passed.debug_commands {
         command.arg("--debug-commands");

@@ -136,8 +136,8 @@ pub(crate) struct Config {
     #[arg(long, env = "ERAFT_ZONE", value_name = "NAME")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) zone: Option<String>,
-    /// What this node may take of the machine's memory, at least 512MiB [default: what its container allows, else
-    /// all that the machine has].
+    /// What this node may take of the machine's memory, at least 512MiB; up to half of it caches data [default: what
+    /// its container allows, else all that the machine has; then the cache stays small].
     #[arg(long, env = "ERAFT_MEMORY", value_name = "SIZE")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) memory: Option<Size>,

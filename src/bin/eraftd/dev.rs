@@ -6,6 +6,7 @@ use crate::child::{Node, Passed, make_folder};
 use crate::lock::{self, Lock};
 use crate::plan::Plan;
 use crate::run::PRIVATE;
+use crate::size::Size;
 use crate::trouble::{Trouble, say};
 use crate::{certs, plan, ports, ready};
 use eraft::limits;
@@ -77,6 +78,10 @@ pub(crate) struct DevArguments {
     /// What all snapshots that a node sends to others may take together, MiB per second [default: 128].
     #[arg(long, value_name = "MIB", value_parser = clap::value_parser!(u32).range(1..))]
     snapshot_rate: Option<u32>,
+    /// What each node may take of the machine's memory; more keeps millions of keys quick [default: an even share,
+    /// 1GiB at most].
+    #[arg(long, value_name = "SIZE")]
+    memory: Option<Size>,
 }
 
 /// A checked and prepared dev cluster.
@@ -164,6 +169,7 @@ fn prepare(arguments: DevArguments, log: &str) -> Result<Dev, Trouble> {
         snapshot_rate: arguments.snapshot_rate,
         lease_reads: arguments.lease_reads,
         thrift: arguments.thrift,
+        memory: arguments.memory,
         http_changes: arguments.http_changes,
         log: log.to_owned(),
     };
