@@ -28,6 +28,8 @@ pub struct Programs {
     pub eraftd: PathBuf,
     /// The command line beside it.
     pub eraftctl: PathBuf,
+    /// MiB for each node, if not the default.
+    memory: Option<u32>,
 }
 
 impl Programs {
@@ -41,7 +43,7 @@ impl Programs {
         let eraftctl = eraftd.with_file_name("eraftctl");
         ensure!(eraftd.is_file(), "no {}: cargo build --release", eraftd.display());
         ensure!(eraftctl.is_file(), "no {}: cargo build --release", eraftctl.display());
-        Ok(Programs { eraftd, eraftctl })
+        Ok(Programs { eraftd, eraftctl, memory: place.memory })
     }
 
     /// `eraftctl ARGS`, which must work: its document.
@@ -109,6 +111,7 @@ impl Dev {
             http.to_string(),
         ];
         args.extend(flags.iter().map(|&flag| flag.to_owned()));
+        args.extend(programs.memory.map(|mib| format!("--memory={mib}MiB")));
         let mut server = Server::start(&programs.eraftd, args, &log)?;
         let deadline = Instant::now() + START_LIMIT;
         while !fs::read_to_string(&log)?.lines().any(|line| line == "ready") {

@@ -26,7 +26,7 @@ const LIMIT: Duration = Duration::from_secs(900);
 const SHARE_MIN: f64 = 0.85;
 const START_SECONDS_MAX: f64 = 5.0;
 /// What `eraftd dev` gives a node.
-const MEMORY_BYTES_MAX: u64 = 1 << 30;
+const MEMORY_MIB: u32 = 1024;
 
 /// Options of `growth`.
 #[derive(Args)]
@@ -62,7 +62,7 @@ pub async fn run(place: &Place, &Options { keys }: &Options) -> Result<bool> {
         println!("a node takes {} at most, and starts in {start:.1} s", mib(memory));
     }
     Ok(get.min(set).min(hset) >= SHARE_MIN
-        && memory <= MEMORY_BYTES_MAX
+        && memory <= u64::from(place.memory.unwrap_or(MEMORY_MIB)) << 20
         && start <= START_SECONDS_MAX)
 }
 

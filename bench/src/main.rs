@@ -7,6 +7,7 @@
 mod baseline;
 mod catchup;
 mod compare;
+mod cpu;
 mod disk;
 mod dumps;
 mod endless;
@@ -57,6 +58,9 @@ pub struct Place {
     /// The eraftd to measure; without it, the workspace's release build is made first and used
     #[arg(long, global = true)]
     eraftd: Option<PathBuf>,
+    /// Memory of each node of `eraftd dev`, MiB [default: what that gives them, 1024 at most]
+    #[arg(long, global = true, value_name = "MIB")]
+    memory: Option<u32>,
     /// Print one JSON document on stdout (progress stays on stderr)
     #[arg(long, global = true)]
     json: bool,
@@ -68,6 +72,8 @@ enum Command {
     Compare(compare::Options),
     /// CPU for each command, by thread; one that all groups share may take 3 µs
     Stages(stages::Options),
+    /// CPU for each command beside that of another build, both under load at once
+    Cpu(cpu::Options),
     /// Many keys beside few: rates, memory, and the start of a node
     Growth(growth::Options),
     /// The slowest writes at a steady rate, compactions included
@@ -129,6 +135,7 @@ async fn run(cli: Cli) -> anyhow::Result<bool> {
     match cli.command {
         Command::Compare(options) => compare::run(&cli.place, &options).await,
         Command::Stages(options) => stages::run(&cli.place, &options).await,
+        Command::Cpu(options) => cpu::run(&cli.place, &options).await,
         Command::Growth(options) => growth::run(&cli.place, &options).await,
         Command::Tails(options) => tails::run(&cli.place, &options).await,
         Command::Size(options) => size::run(&cli.place, &options).await,

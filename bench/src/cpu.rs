@@ -1,0 +1,82 @@
+//! `cpu`: processor time for each command beside that of another build. Both are under load at once, so whatever the
+//! machine does meanwhile hits both, and a few percent can be told from noise. Rates mean nothing here.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use anyhow::{Result, ensure};
+use clap::Args;
+
+use crate::Place;
+use crate::eraft::{Dev, Programs};
+use crate::load::{self, Load, VALUE_BYTES};
+use crate::process::cpu_seconds_all;
+use crate::report::{median, table};
+use crate::system::{System, Work};
+use crate::workloads::Workload;
+
+const KEYS: u64 = 100_000;
+/// A node stores its rows so often: in a shorter round that would be counted for one build and not for the other.
+const ROUND: Duration = Duration::from_secs(3);
+
+/// Options of `cpu`.
+#[derive(Args)]
+pub struct Options {
+    /// The other build of eraftd, with its eraftctl beside it
+    #[arg(value_name = "ERAFTD")]
+    before: PathBuf,
+    /// The workloads, named as for `compare --only`
+    #[arg(long, value_delimiter = ',', default_values = ["^set-256", "^set-64", "^get-256", "^get-64"])]
+    only: Vec<String>,
+    /// Rounds of 3 s; medians are over these
+    #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..))]
+    rounds: u16,
+    /// Exit with 1 if this build takes more by over so many percent
+    #[arg(long, default_value_t = 3)]
+    tolerance: u16,
+}
+
+/// Runs the measurement.
+pub async fn run(place: &Place, options: &Options) -> Result<bool> {
+    let other = Place { eraftd: Some(options.before.clone()), ..place.clone() };
+    let (chosen, other) = (Workload::named(&options.only)?, Programs::find(&other)?);
+    let (own, mut shares) = (Programs::find(place)?, BTreeMap::new());
+    for Workload { name, op, connections, pipeline } in chosen {
+        // New clusters: what one load leaves in caches and to compaction would be counted for the next.
+        let works = [Work::create(place)?, Work::create(place)?];
+        let (own, other) = (filled(&own, &works[0]).await?, filled(&other, &works[1]).await?);
+        let load = Load { pipeline, time: ROUND, ..Load::highest(op, connections, KEYS) };
+        let mut rounds = Vec::new();
+        for round in 1..=options.rounds {
+            let (now, before) = tokio::try_join!(micros(&own, &load), micros(&other, &load))?;
+            eprintln!("round {round} {name}: {now:.1} us, before {before:.1}");
+            rounds.push(now / before);
+        }
+        shares.insert(name, median(rounds));
+    }
+    if place.json {
+        println!("{}", serde_json::to_string(&shares)?);
+    } else {
+        println!("processor time for each command, as a share of the other build's");
+        let rows = shares.iter().map(|(name, share)| vec![name.clone(), format!("{share:.2}")]);
+        print!("{}", table(&Vec::from_iter(rows)));
+    }
+    Ok(shares.values().all(|share| *share <= 1.0 + f64::from(options.tolerance) / 100.0))
+}
+
+async fn filled(programs: &Programs, work: &Work) -> Result<System> {
+    let system = Dev::start_with(programs, work.path(), &[]).await?.system;
+    load::fill(system.protocol, &system.addresses, 0..KEYS, VALUE_BYTES, 100).await?;
+    Ok(system)
+}
+
+/// For each command, on all nodes.
+async fn micros(system: &System, load: &Load) -> Result<f64> {
+    let processes = system.processes.clone();
+    let read = move || cpu_seconds_all(&processes);
+    let (outcome, before, after) =
+        load::drive(system.protocol, &system.addresses, load, read).await?;
+    ensure!(outcome.errors == 0, "{:?}: {}", load.op, outcome.trouble.unwrap_or_default());
+    Ok((after - before) * 1e6 / outcome.done as f64)
+}
