@@ -1,4 +1,6 @@
-//! A node in memory, and how its bytes are changed.
+//! A node in memory, and how its bytes are changed. How they look says `cells`; `stored` reads and writes it.
+//!
+//! Must hold: its signposts, if it has any, are those of its present bytes.
 
 use super::cells::{BEGIN, Cell, LEAF, Varint, fill, length_of};
 use super::{search, signposts};
@@ -12,10 +14,10 @@ const GROWTH_PARTS: usize = 16;
 /// If it grows at an end, as those of queues do, for so many more of what it gets, up to so many bytes.
 const QUEUED_TIMES: usize = 6;
 const QUEUED_BYTES_MAX: usize = 1024;
-/// To make signposts takes about as long as so many searches without them.
+/// A guess at how many searches without signposts take as long as to make them.
 const SEARCHES_FOR_SIGNPOSTS: u8 = 6;
 
-/// See the module's first line.
+/// See the module's first lines.
 #[derive(Clone, Debug)]
 pub(in crate::kv) struct Page {
     body: Body,

@@ -254,7 +254,8 @@ mod tests {
         cache.add(b"hot", value, WRITTEN);
         cache.add(b"on its way", value, BatchNumber(2));
         for n in 0..10_000u32 {
-            cache.add(&n.to_be_bytes(), value, WRITTEN);
+            let places = cache.add(&n.to_be_bytes(), value, WRITTEN) + 1;
+            assert!(places < 20_000 / 200 + 2, "{places} are more than fit");
             cache.shrink(20_000, WRITTEN);
             assert!(cache.find(b"hot").is_some(), "after {n} others");
         }

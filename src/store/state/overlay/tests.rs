@@ -229,6 +229,16 @@ fn a_cache_whose_share_is_halved_shrinks_in_steps() {
 }
 
 #[test]
+fn a_node_is_on_the_shelf_until_its_row_changes() {
+    let mut overlay = Overlay::new(Arc::new(ModelStore::default()));
+    let (key, node) = (PartKey::default(), (Bytes::from("node"), Signposts::from([1])));
+    overlay.shelve(&key, || Some(node.clone()));
+    assert_eq!(overlay.shelved(&key), Some(node));
+    overlay.put_copy(&key, b"another");
+    assert_eq!(overlay.shelved(&key), None);
+}
+
+#[test]
 fn rows_that_were_taken_back_are_read_anew_and_others_stay() {
     let mut overlay = Overlay::new(Arc::new(ModelStore::default()));
     assert_eq!([b"a", b"b"].map(|key| overlay.get(key)), [None, None]);
