@@ -10,9 +10,10 @@ use clap::Args;
 
 use crate::Place;
 use crate::eraft::{Dev, Programs};
-use crate::load::{self, Load, VALUE_BYTES};
+use crate::load::{self, Load};
 use crate::process::cpu_seconds_all;
 use crate::report::{median, table};
+use crate::requests::Op;
 use crate::system::{System, Work};
 use crate::workloads::Workload;
 
@@ -45,7 +46,8 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
     for Workload { name, op, connections, pipeline } in chosen {
         // New clusters: what one load leaves in caches and to compaction would be counted for the next.
         let works = [Work::create(place)?, Work::create(place)?];
-        let (own, other) = (filled(&own, &works[0]).await?, filled(&other, &works[1]).await?);
+        let own = Dev::filled(&own, &works[0], Op::Set, KEYS).await?.system;
+        let other = Dev::filled(&other, &works[1], Op::Set, KEYS).await?.system;
         let load = Load { pipeline, time: ROUND, ..Load::highest(op, connections, KEYS) };
         let mut rounds = Vec::new();
         for round in 1..=options.rounds {
@@ -63,12 +65,6 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
         print!("{}", table(&Vec::from_iter(rows)));
     }
     Ok(shares.values().all(|share| *share <= 1.0 + f64::from(options.tolerance) / 100.0))
-}
-
-async fn filled(programs: &Programs, work: &Work) -> Result<System> {
-    let system = Dev::start_with(programs, work.path(), &[]).await?.system;
-    load::fill(system.protocol, &system.addresses, 0..KEYS, VALUE_BYTES, 100).await?;
-    Ok(system)
 }
 
 /// For each command, on all nodes.

@@ -12,8 +12,9 @@ use crate::Place;
 use crate::load::{self, Load, Outcome};
 use crate::port;
 use crate::process::{self, Server};
+use crate::requests::Op;
 use crate::session::{Protocol, ask};
-use crate::system::{Kind, START_LIMIT, System};
+use crate::system::{Kind, START_LIMIT, System, Work};
 
 /// Nodes of a dev cluster.
 pub const NODES: u16 = 3;
@@ -96,7 +97,16 @@ impl Dev {
         Self::start_with(programs, work, flags).await
     }
 
-    /// The same with the defaults of `eraftd dev`, and these flags.
+    /// Three nodes with the defaults of `eraftd dev`, and so many keys that `fill` has written.
+    pub async fn filled(programs: &Programs, work: &Work, fill: Op, keys: u64) -> Result<Dev> {
+        eprintln!("writing {keys} keys");
+        let dev = Self::start_with(programs, work.path(), &[]).await?;
+        let System { protocol, addresses, .. } = &dev.system;
+        load::fill_by(fill, *protocol, addresses, 0..keys, load::VALUE_BYTES, 100).await?;
+        Ok(dev)
+    }
+
+    /// Starts three nodes with the defaults of `eraftd dev`, and these flags.
     pub async fn start_with(programs: &Programs, work: &Path, flags: &[&str]) -> Result<Dev> {
         let folder = work.join("eraft");
         let log = work.join("eraft.log");

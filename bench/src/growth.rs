@@ -7,11 +7,11 @@ use clap::Args;
 
 use crate::Place;
 use crate::eraft::{Dev, NODES, Programs};
-use crate::load::{self, Load, VALUE_BYTES};
+use crate::load::Load;
 use crate::process::{self, Server};
 use crate::report::{median, mib};
 use crate::requests::Op;
-use crate::system::{System, Work};
+use crate::system::Work;
 
 const FEW: u64 = 100_000;
 const ROUNDS: usize = 3;
@@ -74,8 +74,8 @@ async fn measure<const OPS: usize>(
     ops: [Op; OPS],
 ) -> Result<Found<OPS>> {
     let (programs, works) = (Programs::find(place)?, [Work::create(place)?, Work::create(place)?]);
-    let large = filled(&programs, &works[0], fill, keys).await?;
-    let small = filled(&programs, &works[1], fill, FEW).await?;
+    let large = Dev::filled(&programs, &works[0], fill, keys).await?;
+    let small = Dev::filled(&programs, &works[1], fill, FEW).await?;
     let (mut shares, mut resident_bytes) = ([0.0; OPS], 0);
     for (op, share) in ops.into_iter().zip(&mut shares) {
         let load = |keys| Load { warm_up: WARM_UP, time: TIME, ..Load::highest(op, 256, keys) };
@@ -94,14 +94,6 @@ async fn measure<const OPS: usize>(
     let start_seconds = start_seconds(&large, &works[0]).await?;
     eprintln!("a node takes {}, and starts in {start_seconds:.1} s", mib(resident_bytes));
     Ok(Found { shares, resident_bytes, start_seconds })
-}
-
-async fn filled(programs: &Programs, work: &Work, fill: Op, keys: u64) -> Result<Dev> {
-    eprintln!("writing {keys} keys");
-    let dev = Dev::start_with(programs, work.path(), &[]).await?;
-    let System { protocol, addresses, .. } = &dev.system;
-    load::fill_by(fill, *protocol, addresses, 0..keys, VALUE_BYTES, 100).await?;
-    Ok(dev)
 }
 
 /// From the start of a follower that was killed until it has applied all that there is.
