@@ -23,6 +23,7 @@ mod moves;
 mod outside;
 mod port;
 mod process;
+mod redis_benchmark;
 mod report;
 mod requests;
 mod session;
@@ -70,6 +71,8 @@ pub struct Place {
 enum Command {
     /// eraft, etcd and Redis in turn under the same load: rates, latencies, CPU, and the raw sync rate
     Compare(compare::Options),
+    /// What redis-benchmark says of eraft and of one Redis that syncs every write
+    RedisBenchmark(redis_benchmark::Options),
     /// CPU for each command, by thread; one that all groups share may take 3 µs
     Stages(stages::Options),
     /// CPU for each command beside that of another build, both under load at once
@@ -134,6 +137,7 @@ fn main() -> std::process::ExitCode {
 async fn run(cli: Cli) -> anyhow::Result<bool> {
     match cli.command {
         Command::Compare(options) => compare::run(&cli.place, &options).await,
+        Command::RedisBenchmark(options) => redis_benchmark::run(&cli.place, &options).await,
         Command::Stages(options) => stages::run(&cli.place, &options).await,
         Command::Cpu(options) => cpu::run(&cli.place, &options).await,
         Command::Growth(options) => growth::run(&cli.place, &options).await,
