@@ -80,6 +80,8 @@ controls! {
     HalfTransaction = "leave out the last command of a transaction",
     NoSyncs = "take the log for synced and sync nothing",
     RowsBesideDesk = "look at rows while a change of them is still in the hand",
+    WitnessWithoutQuorum = "take any witness of a read for a quorum",
+    WitnessOfOtherTerm = "believe a witness who follows in another term",
 }
 
 thread_local! {

@@ -4,6 +4,7 @@ use crate::actors::apply::{Holdings, Stats};
 use crate::actors::group::event::Lead;
 use crate::actors::group::message::GroupMessage;
 use crate::ids::{Era, Incarnation, NodeId};
+use crate::net::message::Witness;
 use crate::raft::Role;
 use actix::Recipient;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -55,6 +56,8 @@ pub struct Board {
     pub left_behind: AtomicBool,
     /// The group's era, once it is known.
     era: RwLock<Era>,
+    /// What it says of reads that are passed on to its leader.
+    witness: RwLock<Option<Witness>>,
     /// Restarts of its actor.
     pub restarts: AtomicU64,
     /// Counts of its state. Written by the apply thread.
@@ -161,6 +164,19 @@ impl Board {
     /// The group's era, as this replica knows it.
     pub fn era(&self) -> Era {
         *self.era.read().expect("no panic while held")
+    }
+
+    /// Publishes what it says of reads. A later term has to stand here before any message of that term leaves.
+    pub fn set_witness(&self, witness: Option<Witness>) {
+        // Routers read it on other threads, and it hardly ever changes.
+        if self.witness() != witness {
+            *self.witness.write().expect("no panic while held") = witness;
+        }
+    }
+
+    /// What it says of the reads that have come by now.
+    pub fn witness(&self) -> Option<Witness> {
+        *self.witness.read().expect("no panic while held")
     }
 
     /// Publishes counts of the state.

@@ -142,7 +142,7 @@
 //! | `follower` | following |
 //! | `observer` | replicas outside the membership, for reading |
 //! | `secretary`, `staff`, `relay` | sending by way of others |
-//! | `read`, `lease` | linearizable reads |
+//! | `read`, `lease`, `witness` | linearizable reads |
 //! | `log`, `terms`, `writes`, `apply`, `restore`, `queue` | the log, between memory and disk |
 //! | `storage` | a disk for those who embed the core, and what any disk must do |
 //! | `scripts` | stories that tell all of it |
@@ -188,6 +188,7 @@ mod tests;
 mod thrift;
 mod transfer;
 mod uncommitted;
+mod witness;
 mod writes;
 
 pub use change::{Change, ChangeError, ChangeKind, MembershipChange, Transition};

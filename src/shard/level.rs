@@ -33,9 +33,10 @@
 //! | 24 | entries of version 21; leaders tell what scripts and transactions publish: `Command::Publish`, `PortMessage::Bulletin`; no write of a transaction behind a SWAPDB, FLUSHDB or key that is too large, `CROSSSLOT` or `OOM`; what combines sets is limited by its result; WATCH removes a key that has expired; larger collections are copied; a collection that has expired while it comes is looked at ever more seldom; `PeerMessage::Burdened` |
 //! | 25 | entries of version 22; `DIR/identity` names the level; a large reply that a session keeps has a row of its own; a request for which later ones wait gets into a full table of sessions |
 //! | 26 | entries of version 23; `Record::ValueLimit`, and a limit for members; parts of a long string that are all zeros take no room; a trim that leaves little copies that; BITOP counts each string by its own length; a script pays fewer steps for the work of its commands |
+//! | 27 | `PeerMessage::Witnessed` |
 
 /// The newest level that this program knows.
-pub const LEVEL_NEWEST: u32 = 26;
+pub const LEVEL_NEWEST: u32 = 27;
 /// The level from which on large rows are packed on disk (`store::state`).
 pub const PACKED_LEVEL: u32 = 2;
 /// The level from which on there are users and settings, and nodes tell each other which keys change.

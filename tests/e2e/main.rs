@@ -35,6 +35,7 @@ mod talk;
 mod tracer;
 mod visitor;
 mod web;
+mod witnesses;
 
 mod as_redis;
 mod backups;

@@ -95,6 +95,7 @@ kinds! {
     Acknowledged = "writes acknowledged",
     Reads = "reads answered",
     LeaseReads = "units read by lease",
+    WitnessedReads = "units read on the word of a witness",
     HandOffs = "moves handed off",
     Acceptances = "moves accepted",
     GivenUp = "moves given up",

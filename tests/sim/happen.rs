@@ -28,6 +28,7 @@ impl World {
                     self.plan_turns(to);
                 }
             }
+            Happening::Deliver(to, Parcel::Unit(unit)) if self.passes_read_on(to, &unit) => {}
             Happening::Deliver(to, parcel) => self.deliver(to, parcel),
             Happening::Answer(answer) => return self.answer(answer),
             Happening::Wake(at) if self.clients.wake_is_due(at, self.now) => self.wake(at),
@@ -157,6 +158,10 @@ impl World {
                 let bytes = codec::encode(unit);
                 self.trace.note(now, || format!("a client to {to}: {unit:?}"), &bytes);
             }
+            Parcel::Witnessed(from, witness, unit, _) => {
+                let bytes = codec::encode(&(witness, unit));
+                self.trace.note(now, || format!("{from} to {to}: {witness:?} {unit:?}"), &bytes);
+            }
             Parcel::Word(..) | Parcel::Pulse(..) => {}
         }
         let disk = self.disk(to);
@@ -165,6 +170,7 @@ impl World {
             Parcel::Snapshot(from, frame, [theirs, _]) if frame.is_for_receiver() => {
                 self.counts(to, *from, *theirs)
             }
+            Parcel::Witnessed(from, .., [theirs, _]) => self.counts(to, *from, *theirs),
             _ => true,
         };
         if !counts {
@@ -179,7 +185,10 @@ impl World {
             return;
         };
         match parcel {
-            Parcel::Raft(.., [_, known]) | Parcel::Snapshot(.., [_, known]) if known != disk => {}
+            Parcel::Raft(.., [_, known])
+            | Parcel::Snapshot(.., [_, known])
+            | Parcel::Witnessed(.., [_, known])
+                if known != disk => {}
             Parcel::Raft(group, message, ..) if message.is_for_secretary() => {
                 process.secretaries.push(group, message);
             }
@@ -206,12 +215,17 @@ impl World {
                     node.clocks.heard(from, pulse.clock, mono);
                 }
             }
-            Parcel::Unit(unit) if process.driver(unit.group).is_none() => {
+            Parcel::Unit(unit) | Parcel::Witnessed(_, _, unit, _)
+                if process.driver(unit.group).is_none() =>
+            {
                 let outcome = Outcome::NotDone(Refusal::NoReplica);
                 self.plan(100, Happening::Answer(Answer { unit: unit.id, outcome }));
             }
             Parcel::Unit(unit) => {
                 process.push(unit.group, Event::Units(ReplyTo::Worker(0), vec![unit]));
+            }
+            Parcel::Witnessed(from, witness, unit, _) => {
+                process.push(unit.group, Event::Witnessed(from, witness, vec![unit]));
             }
             Parcel::Word(..) => {}
         }

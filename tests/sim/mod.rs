@@ -53,4 +53,5 @@ mod stewards;
 mod swarm;
 mod turns;
 mod warden;
+mod witnesses;
 mod world;

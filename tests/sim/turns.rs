@@ -111,6 +111,7 @@ impl World {
             self.prospects.passed(*group, entry.index);
         }
         self.coverage.add(Kind::LeaseReads, out.leased);
+        self.coverage.add(Kind::WitnessedReads, out.witnessed);
         for (token, result) in &out.changes {
             self.prospects.proposed(*token, result);
         }

@@ -17,7 +17,7 @@ use super::swarm::{ALL, GROUPS, LATE, Swarm};
 use eraft::actors::group::event::{Event, Fullness};
 use eraft::age::Reach;
 use eraft::ids::{GroupId, Incarnation, NodeId};
-use eraft::net::message::{Answer, Pulse, SnapshotFrame, Unit};
+use eraft::net::message::{Answer, Pulse, SnapshotFrame, Unit, Witness};
 use eraft::raft::{Message, Role, Status};
 use eraft::shard::{OwnerClaim, Table};
 use std::sync::Arc;
@@ -39,6 +39,8 @@ pub(crate) enum Parcel {
     Word(NodeId, Word, [Incarnation; 2]),
     /// From a client.
     Unit(Unit),
+    /// A client's read that a node passes on, from the first of these disks to the second.
+    Witnessed(NodeId, Witness, Unit, [Incarnation; 2]),
 }
 
 /// Something on the agenda.

@@ -16,7 +16,7 @@ use super::building::{BuildError, Core, GroupSeed, build};
 use super::caretaker::Wish;
 use super::driver::Driver;
 use super::era::Line;
-use super::event::{ApplyItem, Effects, Event, Lead};
+use super::event::{ApplyItem, Effects, Event, Lead, ReplyTo};
 use super::intake::Intake;
 use super::message::GroupMessage;
 use crate::actors::apply::Failure;
@@ -25,7 +25,7 @@ use crate::actors::outbox::Outbox;
 use crate::actors::supervision::{Panicked, Restarts, guarded, guarded_future};
 use crate::ids::{Era, Generation, Incarnation, Index, NodeId};
 use crate::limits;
-use crate::net::message::{Answer, Outcome, Refusal};
+use crate::net::message::{Answer, Outcome, Refusal, Witness};
 use crate::net::seldom::Seldom;
 use crate::raft::{self, Role};
 use crate::rows::RowGeneration;
@@ -315,6 +315,7 @@ impl GroupActor {
     /// Tells the units that wait for a driver that has failed what is known of them.
     pub(super) fn abandon(&mut self, driver: &mut Driver) {
         self.metrics.gone();
+        self.seed.board.set_witness(None);
         self.seed.board.fresh.store(false, Relaxed);
         let effects = std::mem::take(&mut self.effects);
         let mut answers = effects.answers;
@@ -363,8 +364,10 @@ impl GroupActor {
         let handled = guarded(|| core.driver.handle(event, now, effects));
         match handled.and_then(|()| guarded(|| self.carry_out(context))) {
             Ok(()) => {
-                if let Some(Core { driver, .. }) = self.core.as_mut() {
-                    let board = &self.seed.board;
+                if let Some(Core { driver, disk, .. }) = self.core.as_mut() {
+                    let (board, era, disk) = (&self.seed.board, self.line.era(), *disk);
+                    // In time: the outbox sends only when this turn is over.
+                    board.set_witness(driver.witness().map(|term| Witness { era, disk, term }));
                     board.set_observes(driver.can_observe());
                     board.lags.store(driver.lags(), Relaxed);
                     board.lacks_room.store(driver.lacks_room(), Relaxed);
@@ -407,6 +410,9 @@ impl GroupActor {
                 };
                 self.seed.shared.deliver(to, units.into_iter().map(answer).collect());
             }
+            Event::Witnessed(from, _, units) => {
+                self.refuse(Event::Units(ReplyTo::Node(from), units));
+            }
             Event::Peer(_, messages) => self.overhear(&messages),
             _ => {}
         }
@@ -434,6 +440,11 @@ impl GroupActor {
 
     fn take(&mut self, message: GroupMessage, context: &mut Context<Self>) {
         match message {
+            GroupMessage::Event(Event::Witnessed(from, witness, units))
+                if self.line != Line::In(witness.era) =>
+            {
+                self.run(Event::Units(ReplyTo::Node(from), units), context);
+            }
             GroupMessage::Event(event) => self.run(event, context),
             GroupMessage::Peer { from, era, disk, messages } => {
                 if self.is_of_era(from, era, context) {

@@ -78,6 +78,8 @@ pub struct Driver {
     unsynced: VecDeque<Unsynced>,
     /// The newest entry handed to the apply thread.
     handed_over: Index,
+    /// An entry that its log lacked, though its leader said that it had acknowledged it.
+    missed: Index,
     backlog: Backlog,
     /// Until then no read goes by lease.
     leases_from: MonoMillis,
@@ -168,6 +170,7 @@ impl Driver {
             reads: Reads::default(),
             unsynced: VecDeque::new(),
             handed_over: applied.index,
+            missed: Index(0),
             backlog: Backlog::default(),
             leases_from: MonoMillis(0),
             next_due: applied.next_due,
@@ -280,6 +283,7 @@ impl Driver {
     pub fn handle(&mut self, event: Event, now: Now, out: &mut Effects) {
         self.raft.set_clock(now.mono.0);
         self.catch_up(now.mono);
+        let mut witnessed = None;
         match event {
             Event::Tick => {
                 self.tick(now, out);
@@ -290,6 +294,10 @@ impl Driver {
             Event::Alarm => {}
             Event::LeaseLate => self.leases_from = MonoMillis(now.mono.0 + LEASE_PAUSE_MILLIS),
             Event::Units(from, units) => self.take(from, units, now.mono, out),
+            Event::Witnessed(from, witness, units) => {
+                witnessed = self.witnessed(from, witness);
+                self.take(ReplyTo::Node(from), units, now.mono, out);
+            }
             Event::Called(calls) => calls.into_iter().for_each(|call| self.line.expect(call)),
             Event::Persisted(generation, number) if generation == self.generation => {
                 self.persisted(number, out);
@@ -353,7 +361,7 @@ impl Driver {
             }
         }
         self.care(now);
-        self.turn(now, out);
+        self.turn(now, witnessed, out);
         self.neighbours.keep_watch(&mut self.raft);
     }
 
@@ -484,6 +492,9 @@ impl Driver {
                     error @ (StepError::LogForgotten { .. }
                     | StepError::ConflictsWithCommitted { .. }),
                 ) => {
+                    if let StepError::LogForgotten(index) = error {
+                        self.missed = index;
+                    }
                     out.alarms.push(error);
                 }
                 Err(_) => out.rejected += 1,
@@ -494,8 +505,9 @@ impl Driver {
         }
     }
 
-    /// Ends a turn: units into entries, reads to the core, and the core's wishes carried out.
-    fn turn(&mut self, now: Now, out: &mut Effects) {
+    /// Ends a turn: units into entries, reads to the core, and the core's wishes carried out. `witnessed`: the
+    /// reads that have come with it need no round, and may be answered from this index on.
+    fn turn(&mut self, now: Now, mut witnessed: Option<Index>, out: &mut Effects) {
         self.line.pass_over(now.mono, &mut self.queued);
         let is_crowded = self.units_under_way() >= CROWD_UNITS;
         self.raft.set_thrift(if is_crowded { 0 } else { self.thrift_millis });
@@ -505,7 +517,7 @@ impl Driver {
             self.expire_due(now);
             self.pass_questions(now, out);
             self.propose_queued(now, out);
-            self.ask_reads(now, out);
+            self.ask_reads(now, witnessed.take(), out);
             if !self.raft.has_ready() {
                 break;
             }

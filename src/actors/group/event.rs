@@ -5,7 +5,7 @@ use super::caretaker::Wish;
 use crate::actors::liveness::Health;
 use crate::ids::{Generation, GroupId, Incarnation, Index, NodeId, ReadyNumber, Term};
 use crate::kv::Words;
-use crate::net::message::{Answer, Unit, UnitId, Work};
+use crate::net::message::{Answer, Unit, UnitId, Witness, Work};
 use crate::raft::{Entry, Membership, MembershipChange, Message, ProposeError, Role, SnapshotMeta};
 use crate::store::wal::LogWrite;
 use crate::time::{MonoMillis, UnixMillis};
@@ -64,6 +64,8 @@ pub enum Event {
     Peer(Incarnation, Vec<Message>),
     /// Clients' units.
     Units(ReplyTo, Vec<Unit>),
+    /// The same from a node whose replica is of this era, and has said this since they came.
+    Witnessed(NodeId, Witness, Vec<Unit>),
     /// The log thread has synced this replica's writes up to this number.
     Persisted(Generation, ReadyNumber),
     /// The apply thread has applied entries.
@@ -316,6 +318,8 @@ pub struct Effects {
     pub offers: Vec<(Offer, bool)>,
     /// Units of reads that were handed over on the strength of a lease.
     pub leased: u64,
+    /// Units of reads for which a witness has spared a round of heartbeats.
+    pub witnessed: u64,
 }
 
 /// Who leads, as far as this replica knows.

@@ -1,4 +1,4 @@
-//! Reads on their way: gathered, confirmed together by one ReadIndex round, and handed to the apply
+//! Reads on their way: gathered, confirmed together by one ReadIndex round or by a witness, and handed to the apply
 //! thread once everything up to the confirmed index has been handed over before them.
 
 use super::event::{ConfirmedRead, ReplyTo};
@@ -73,6 +73,14 @@ impl Reads {
         if let Some((least, reads)) = self.asked.remove(&state.context) {
             self.confirmed.push_back((state.index.max(least), reads));
         }
+    }
+
+    /// The reads of keys among those gathered need no round: how many. Clients that wait keep their order.
+    pub(super) fn confirm_keys(&mut self, index: Index) -> usize {
+        let reads = Vec::from_iter(self.gathered.extract_if(.., |read| read.work.reads_keys()));
+        let count = reads.len();
+        self.confirmed.extend((count > 0).then_some((index, reads)));
+        count
     }
 
     /// The reads that may be answered behind the entry at `handed_over`.

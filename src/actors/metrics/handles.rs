@@ -32,6 +32,8 @@ pub struct GroupMetrics {
     pub proposed_units: Counter,
     pub messages_out: Counter,
     pub messages_rejected: Counter,
+    /// Units of reads that needed no round of heartbeats.
+    pub witnessed: Counter,
     pub messages_of_other_eras: Counter,
     pub append_bytes: Counter,
     pub observers: Gauge,
@@ -69,6 +71,7 @@ impl GroupMetrics {
             proposed_units: c(PROPOSED_UNITS),
             messages_out: c(RAFT_OUT),
             messages_rejected: c(RAFT_REJECTED),
+            witnessed: c(WITNESSED),
             messages_of_other_eras: c(RAFT_OTHER_ERAS),
             append_bytes: c(APPEND_BYTES),
             observers: g(OBSERVERS),

@@ -41,6 +41,7 @@ table! {
     SECRETARIES = "eraft_raft_secretaries", Gauge, Count, "group", "As a leader: secretaries that answer.";
     RELAYED_PEERS = "eraft_raft_relayed_peers", Gauge, Count, "group", "As a leader: peers whose entries go by a secretary.";
     RAFT_DROPPED = "eraft_raft_messages_dropped_total", Counter, Count, "group", "Peers' messages dropped because the group's mailbox was full.";
+    WITNESSED = "eraft_raft_witnessed_reads_total", Counter, Count, "group", "Client batches of reads for which the follower that passed them on made the quorum.";
     RAFT_REJECTED = "eraft_raft_messages_rejected_total", Counter, Count, "group", "Peers' messages that did not fit: stale, strange, or for another.";
     RAFT_OTHER_ERAS = "eraft_raft_messages_of_other_eras_total", Counter, Count, "group", "Batches of peers' messages refused because a recovery came between them and this replica.";
     SNAPSHOTS_SENT = "eraft_snapshots_sent_total", Counter, Count, "group", "Snapshots that a peer installed from here.";

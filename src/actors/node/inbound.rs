@@ -19,7 +19,7 @@ use crate::codec;
 use crate::ids::{Era, GroupId, Incarnation, NodeId};
 use crate::net::message::{
     Answer, DISMISSED, GroupMessages, Outcome, PeerMessage, Pulse, RaftFrame, Refusal,
-    SnapshotFrame, Unit,
+    SnapshotFrame, Unit, Witness,
 };
 use crate::net::quic::{Inbound, Requester, Responder};
 use crate::net::tls::Role;
@@ -152,7 +152,12 @@ impl NodeInbound {
             PeerMessage::Farewell { group, disk, request } => {
                 let _ = self.shared.try_send(group, GroupMessage::Farewell(disk, request));
             }
-            PeerMessage::Forward(units) => self.forwarded(from, units),
+            PeerMessage::Witnessed(units, witnesses) if counts => {
+                self.witnessed(from, units, &witnesses);
+            }
+            PeerMessage::Forward(units) | PeerMessage::Witnessed(units, _) => {
+                self.forwarded(from, units);
+            }
             PeerMessage::Detour(units) => self.pass_on(from, units),
             PeerMessage::Answers(answers) => {
                 let mut by_worker: BTreeMap<u16, Vec<Answer>> = BTreeMap::new();
@@ -231,6 +236,10 @@ impl NodeInbound {
     }
 
     pub(super) fn forwarded(&self, from: NodeId, units: Vec<Unit>) {
+        self.witnessed(from, units, &BTreeMap::new());
+    }
+
+    fn witnessed(&self, from: NodeId, units: Vec<Unit>, witnesses: &BTreeMap<GroupId, Witness>) {
         self.served.increment(units.len() as u64);
         let mut by_group: BTreeMap<GroupId, Vec<Unit>> = BTreeMap::new();
         for unit in units {
@@ -238,7 +247,10 @@ impl NodeInbound {
         }
         for (group, units) in by_group {
             let ids: Vec<_> = units.iter().map(|unit| unit.id).collect();
-            let event = Event::Units(ReplyTo::Node(from), units);
+            let event = match witnesses.get(&group) {
+                Some(witness) => Event::Witnessed(from, *witness, units),
+                None => Event::Units(ReplyTo::Node(from), units),
+            };
             let refusal = match self.shared.try_send(group, event) {
                 Ok(()) => continue,
                 Err(Undelivered::NoReplica) => Refusal::NoReplica,

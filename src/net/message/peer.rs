@@ -11,6 +11,7 @@ use crate::shard::{InitPlan, NodeInfo, TableStamp};
 use crate::time::UnixMillis;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
 /// Raft lane: all groups' messages of one turn to one peer.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -62,8 +63,10 @@ pub const AGES_PROTOCOL: u16 = 5;
 pub const LEADS_PROTOCOL: u16 = 20;
 /// The first protocol with [`PeerMessage::Burdened`].
 pub const BURDEN_PROTOCOL: u16 = 27;
+/// The first protocol with [`PeerMessage::Witnessed`].
+pub const WITNESS_PROTOCOL: u16 = 30;
 
-/// Control lane: requests and their answers. Nothing here is needed for safety.
+/// Control lane: requests and their answers. Any of them may be lost.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub enum PeerMessage {
     /// Units for groups that the receiver is believed to lead; answered by `Answers`.
@@ -146,6 +149,20 @@ pub enum PeerMessage {
     /// The sender is about to offer the lead of this group because it is far behind with applying: nobody wants it
     /// to stay with the receiver. Only to those who speak [`BURDEN_PROTOCOL`].
     Burdened(GroupId),
+    /// `Forward`, with what the sender's replicas have said after all these units had come. Only to those who speak
+    /// [`WITNESS_PROTOCOL`].
+    Witnessed(Vec<Unit>, BTreeMap<GroupId, Witness>),
+}
+
+/// A replica has voted in no later term: see [`crate::raft::Raft::witness`].
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Witness {
+    /// The era that it is in.
+    pub era: Era,
+    /// The disk by which it is known.
+    pub disk: Incarnation,
+    /// The term in which it follows.
+    pub term: Term,
 }
 
 /// A node says that it leads a group.

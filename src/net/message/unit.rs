@@ -147,6 +147,12 @@ pub struct Await {
 }
 
 impl Work {
+    /// Whether it reads keys and does nothing else: then it has no order among other units.
+    #[must_use]
+    pub fn reads_keys(&self) -> bool {
+        matches!(self, Self::Keys(_)) && self.is_read()
+    }
+
     /// Whether nothing in it changes state, so that it need not go through the log.
     #[must_use]
     pub fn is_read(&self) -> bool {

@@ -1,6 +1,7 @@
 //! Stories about linearizable reads.
 
 use super::cluster::{Cluster, n};
+use crate::ids::{Index, Term};
 use crate::raft::{Membership, Message, MessageBody, ReadContext, ReadError, ReadState};
 
 fn contexts(states: &[ReadState]) -> Vec<(u64, u64)> {
@@ -141,4 +142,19 @@ fn the_number_of_waiting_reads_is_bounded() {
     cluster.heal();
     cluster.run(2);
     assert_eq!(cluster.raft(1).read_index(ReadContext(4)), Ok(()));
+}
+
+#[test]
+fn a_witness_is_enough_if_it_makes_a_quorum_in_the_leaders_term() {
+    for (voters, index) in [(3, Some(Index(1))), (5, None)] {
+        let mut cluster = Cluster::of(voters);
+        assert_eq!(cluster.raft(2).witness(), None, "it follows nobody");
+        cluster.elect(1);
+        let term = cluster.raft(2).witness().expect("it follows");
+        assert_eq!(cluster.raft(1).witnessed_read(n(2), term), index);
+        for (peer, term) in [(1, term), (9, term), (2, Term(term.0 + 1)), (2, Term(term.0 - 1))] {
+            assert_eq!(cluster.raft(1).witnessed_read(n(peer), term), None, "{peer} in {term}");
+        }
+        assert_eq!(cluster.raft(3).witnessed_read(n(2), term), None, "it does not lead");
+    }
 }

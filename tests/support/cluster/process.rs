@@ -315,6 +315,7 @@ impl Process {
         out.changes.extend(effects.changes);
         out.farewells.extend(effects.farewells.into_iter().map(|leaver| (group, leaver)));
         out.leased += effects.leased;
+        out.witnessed += effects.witnessed;
         out.alarms.extend(effects.alarms.into_iter().map(|alarm| (group, alarm)));
         for (offer, wanted) in &effects.offers {
             self.offered(group, offer, *wanted, out);

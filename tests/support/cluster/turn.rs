@@ -59,6 +59,8 @@ pub(crate) struct Output {
     pub(crate) installed: Vec<(GroupId, SnapshotMeta)>,
     /// Units of reads that rest on a lease.
     pub(crate) leased: u64,
+    /// And on a witness.
+    pub(crate) witnessed: u64,
     /// Who owns something else now, or moves something else.
     pub(crate) holdings: Vec<GroupId>,
     /// What became of changes of the membership that were asked for.
@@ -85,6 +87,7 @@ impl Output {
         self.frames.append(&mut other.frames);
         self.installed.append(&mut other.installed);
         self.leased += other.leased;
+        self.witnessed += other.witnessed;
         self.holdings.append(&mut other.holdings);
         self.changes.append(&mut other.changes);
         self.farewells.append(&mut other.farewells);

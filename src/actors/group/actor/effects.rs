@@ -60,6 +60,9 @@ impl GroupActor {
         if effects.leased > 0 {
             self.seed.shared.requests.served_on_leases.fetch_add(effects.leased, Relaxed);
         }
+        if effects.witnessed > 0 {
+            self.metrics.witnessed.increment(effects.witnessed);
+        }
         for alarm in effects.alarms {
             self.alarmed(&alarm);
         }

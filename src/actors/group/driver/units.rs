@@ -7,10 +7,10 @@ use crate::actors::group::event::{
     ApplyItem, ConfirmedRead, Effects, Fullness, Now, ReplyTo, Route,
 };
 use crate::actors::group::payload::{LOW_DISK_BYTES_MAX, Payload, speaks};
-use crate::ids::Index;
+use crate::ids::{Index, NodeId, Term};
 use crate::kv::{Command, NO_ROOM_LEVEL, VALUE_LIMIT_LEVEL};
 use crate::limits;
-use crate::net::message::{Answer, Ask, Hold, Outcome, Refusal, Unit, Work};
+use crate::net::message::{Answer, Ask, Hold, Outcome, Refusal, Unit, Witness, Work};
 use crate::raft::{ProposeError, Role};
 use crate::time::{MonoMillis, UnixMillis};
 use std::collections::VecDeque;
@@ -26,7 +26,7 @@ const FULL_ENTRY_UNITS: usize = 64;
 const ENTRY_SLACK_BYTES: usize = 1024;
 
 impl Driver {
-    pub(super) fn units_under_way(&self) -> usize {
+    pub(in crate::actors::group) fn units_under_way(&self) -> usize {
         self.line.units() + self.queued.len() + self.proposals.units() + self.reads.units()
     }
 
@@ -219,7 +219,22 @@ impl Driver {
         self.ahead
     }
 
-    pub(super) fn ask_reads(&mut self, now: Now, out: &mut Effects) {
+    /// See [`Raft::witness`](crate::raft::Raft::witness). Who has forgotten entries may have forgotten a vote.
+    #[must_use]
+    pub fn witness(&self) -> Option<Term> {
+        self.raft.witness().filter(|_| self.missed <= self.raft.last_index())
+    }
+
+    /// From which index on the reads may be answered that are about to be taken with this witness, if it is enough.
+    pub(super) fn witnessed(&mut self, from: NodeId, witness: Witness) -> Option<Index> {
+        // Those that wait here already may have begun after it has spoken.
+        if self.reads.has_gathered() || !self.raft.membership().means(from, Some(witness.disk)) {
+            return None;
+        }
+        self.raft.witnessed_read(from, witness.term)
+    }
+
+    pub(super) fn ask_reads(&mut self, now: Now, witnessed: Option<Index>, out: &mut Effects) {
         if !self.reads.has_gathered() || self.passing.holds() {
             return;
         }
@@ -232,6 +247,12 @@ impl Driver {
         let least = self.least_for_reads(now);
         if self.read_by_lease(now, least, out) {
             return;
+        }
+        if let Some(index) = witnessed {
+            out.witnessed += self.reads.confirm_keys(index.max(least)) as u64;
+            if !self.reads.has_gathered() {
+                return;
+            }
         }
         let context = self.reads.ask(least);
         if self.raft.read_index(context).is_err() {

@@ -1,9 +1,10 @@
 //! What reads wait for: a quorum unless there is a lease, and the expiry of what is due.
 
-use super::{Bench, FRIEND, ME, get, set};
+use super::{Bench, FRIEND, GROUP, ME, get, set};
 use crate::actors::group::event::Event;
 use crate::actors::liveness::{Health, PeerHealth};
-use crate::ids::{Index, NodeId, Term};
+use crate::ids::{Era, Incarnation, Index, NodeId, Term};
+use crate::net::message::{Ask, Unit, UnitId, Witness, Work};
 use crate::raft::{self, Membership, Message, MessageBody, Role};
 use std::sync::Arc;
 
@@ -105,5 +106,65 @@ fn after_a_lease_was_too_short_for_its_reads_a_quorum_is_asked_for_a_while() {
         (0..4).for_each(|_| bench.handle(Event::Tick));
         bench.send(1, get());
         assert_eq!(bench.reads.pop().map(|until| until.is_some()), Some(is_leased));
+    }
+}
+
+impl Bench {
+    /// The friend passes these on.
+    fn witness(&mut self, work: impl IntoIterator<Item = Work>) {
+        let term = self.driver.status().term;
+        let witness = Witness { era: Era::default(), disk: self.disk, term };
+        let units = work.into_iter().map(|work| Unit { id: UnitId(9), group: GROUP, work });
+        self.handle(Event::Witnessed(FRIEND, witness, units.collect()));
+    }
+}
+
+fn read() -> Work {
+    Work::Keys(vec![Ask { command: get(), session: None }])
+}
+
+#[test]
+fn a_witness_speaks_for_its_own_reads_of_keys_and_for_nothing_else() {
+    let mut bench = Bench { friend: false, ..Bench::new() };
+    bench.send(1, get());
+    bench.witness([Work::Forget(Vec::new())]);
+    assert_eq!((bench.reads.len(), bench.driver.units_under_way()), (0, 2));
+    bench.witness([read(), Work::Forget(Vec::new())]);
+    assert_eq!((bench.reads.len(), bench.driver.units_under_way()), (1, 3));
+    bench.send(2, get());
+    assert_eq!((bench.reads.len(), bench.driver.units_under_way()), (1, 4));
+}
+
+#[test]
+fn a_witness_with_another_disk_counts_for_nothing() {
+    let disks = [ME, FRIEND, NodeId(3)].map(|node| (node, Incarnation(node.0.into())));
+    let voters = Membership::of_voters(disks.map(|(node, _)| node));
+    let mut bench =
+        Bench { friend: false, ..Bench::among(Membership { disks: disks.into(), ..voters }) };
+    bench.witness([read()]);
+    bench.disk = Incarnation(7);
+    bench.witness([read()]);
+    assert_eq!((bench.reads.len(), bench.driver.units_under_way()), (1, 1));
+}
+
+#[test]
+fn a_witnessed_read_waits_for_the_entry_that_expires_what_is_due() {
+    let mut bench = Bench { friend: false, ..Bench::new() };
+    bench.let_a_key_come_due();
+    bench.witness([read()]);
+    assert!(bench.reads.is_empty());
+    bench.friend = true;
+    (0..8).for_each(|_| bench.handle(Event::Tick));
+    assert_eq!(bench.reads.len(), 1);
+}
+
+#[test]
+fn who_lacks_what_it_has_acknowledged_is_no_witness() {
+    let mut bench = Bench::new();
+    let term = Term(bench.driver.status().term.0 + 1);
+    for (commit, witness) in [(0, Some(term)), (99, None)] {
+        let body = MessageBody::Heartbeat { commit: Index(commit), round: 0 };
+        bench.handle(Event::Peer(bench.disk, vec![Message { from: FRIEND, to: ME, term, body }]));
+        assert_eq!(bench.driver.witness(), witness);
     }
 }

@@ -6,9 +6,10 @@ use crate::actors::group::event::{Event, ReplyTo};
 use crate::actors::mailbox::Undelivered;
 use crate::actors::peers::frames_of;
 use crate::ids::{GroupId, NodeId};
-use crate::net::message::{Outcome, PeerMessage, Refusal, Unit, UnitId, Work};
+use crate::net::message::{Outcome, PeerMessage, Refusal, Unit, UnitId, WITNESS_PROTOCOL, Work};
 use crate::net::quic::SendError;
 use crate::time::MonoMillis;
+use std::collections::BTreeMap;
 
 /// How long the cluster port waits for a group to have a leader, milliseconds: somewhat longer than an
 /// election takes, and shorter than the time-outs that clients usually have.
@@ -142,13 +143,13 @@ impl Inner {
                 }
                 Destination::Peer(node) | Destination::Through(node) => {
                     self.counters.forwarded(units.len());
-                    let say: fn(Vec<Unit>) -> PeerMessage = match destination {
-                        Destination::Through(_) => PeerMessage::Detour,
-                        _ => PeerMessage::Forward,
-                    };
                     for units in frames_of(units, |unit| unit.work.bytes()) {
                         let ids = self.open(&units);
-                        let sent = self.shared.peers.control(node, &say(units));
+                        let message = match destination {
+                            Destination::Through(_) => PeerMessage::Detour(units),
+                            _ => self.forward(node, units),
+                        };
+                        let sent = self.shared.peers.control(node, &message);
                         if let (Err(SendError::NotConnected), Some(id)) = (&sent, ids.first()) {
                             self.asked_in_vain(*id, None);
                         }
@@ -162,6 +163,21 @@ impl Inner {
                 }
             }
         }
+    }
+
+    /// Units as they go to a peer. The replicas here are witnesses of its reads, and are asked anew for each frame.
+    fn forward(&self, peer: NodeId, units: Vec<Unit>) -> PeerMessage {
+        let mut witnesses = BTreeMap::new();
+        for Unit { group, work, .. } in &units {
+            if !witnesses.contains_key(group) && work.reads_keys() {
+                let witness = self.boards.get(group).and_then(|board| board.witness());
+                witnesses.extend(witness.map(|witness| (*group, witness)));
+            }
+        }
+        if witnesses.is_empty() || !self.shared.peers.speaks(peer, WITNESS_PROTOCOL) {
+            return PeerMessage::Forward(units);
+        }
+        PeerMessage::Witnessed(units, witnesses)
     }
 
     /// Counts a sending of each unit before it leaves: should anything panic now, it may have left.
