@@ -1,5 +1,5 @@
-//! Plots: what goes wrong in an order that chance alone hardly ever finds. One seed in eight has one; each is about
-//! one group of three nodes, and little else goes wrong in it.
+//! Plots: what goes wrong in an order that chance alone hardly ever finds. One seed in four has one; each is about
+//! one group, mostly of three nodes, and little else goes wrong in it.
 //!
 //! ```text
 //!  Rotation    n1 leads ✂   n2 leads ✂   n1 leads, one entry gets through ✂   n2 leads …
@@ -9,6 +9,8 @@
 //!              ends, while n2 or n3 may lead and write already
 //!  One link    two of them hear each other no more, and the third hears both: whoever leads goes on
 //!  Clocks set  all clocks are wrong alike, and are set right one after the other
+//!  Minority    n1 leads on though it is cut off, of five together with a follower, while the others write; only
+//!              the reads that are passed on to it get through
 //! ```
 
 use super::cluster::{Chance, Death};
@@ -39,6 +41,8 @@ pub(crate) enum Plot {
     OneLink,
     /// All clocks are far ahead or behind at first, and then set right.
     ClocksSet,
+    /// A leader of the past is brought reads with witnesses: too few, or of a later term.
+    Minority,
 }
 
 impl Plot {
@@ -49,6 +53,7 @@ impl Plot {
             1 => Some(Self::LateWords),
             2 => Some(Self::LeaseEdge),
             4 => Some(Self::OneLink),
+            7 => Some(Self::Minority),
             10 => Some(Self::ClocksSet),
             _ => None,
         }
@@ -72,6 +77,8 @@ pub(crate) enum Act {
     CutOff,
     /// It is read from, until then.
     Read(u64),
+    /// This leader is left with a minority.
+    Maroon(NodeId),
     /// A link breaks.
     Break,
     /// Whoever leads by now leads on.
@@ -91,7 +98,7 @@ pub(crate) struct Plotter {
     held: Vec<(NodeId, NodeId, Parcel)>,
     /// The node with the slow clock is to be cut off after its next heartbeat.
     is_armed: bool,
-    /// And is cut off until then.
+    /// It is cut off until then, or the minority is.
     cut_until: u64,
 }
 
@@ -165,11 +172,15 @@ impl World {
                 }
                 Some(_) => {}
             },
-            Plot::LeaseEdge if self.now < self.plotter.cut_until => {
+            Plot::LeaseEdge | Plot::Minority if self.now < self.plotter.cut_until => {
                 for at in self.clients.hear_of(id, group, &mut self.coverage) {
                     let after = self.chance.between(1, 2_000);
                     self.plan_wake(at, after);
                 }
+            }
+            Plot::Minority => {
+                let after = self.faults.between(100_000, 400_000);
+                self.plan(after, Happening::Plot(Act::Maroon(id)));
             }
             Plot::LeaseEdge | Plot::OneLink | Plot::ClocksSet => {}
         }
@@ -196,7 +207,8 @@ impl World {
                 self.plotter.held_back = Some(id);
                 self.cut_off(id, LONG, [false, true]);
             }
-            Act::Silence(_) | Act::HoldBack(_) => {}
+            Act::Maroon(id) if self.leads(id) => self.maroon(id),
+            Act::Silence(_) | Act::HoldBack(_) | Act::Maroon(_) => {}
             Act::Forsake(leader, other) => self.forsake(leader, other),
             Act::Release => self.release(),
             Act::Arrange => self.arrange(),
@@ -233,6 +245,20 @@ impl World {
                 self.note(|| format!("the clock of {id} is set right"), &[16, id.0 as u8]);
                 self.node_mut(id).clock.jump(millis);
             }
+        }
+    }
+
+    fn maroon(&mut self, leader: NodeId) {
+        self.coverage.count(Kind::Marooned);
+        self.note(|| format!("{leader} is left with a minority"), &[17, leader.0 as u8]);
+        let mut nodes = self.swarm.shape.nodes.clone();
+        nodes.rotate_left(leader.0 as usize - 1);
+        let (few, most) = nodes.split_at(nodes.len() / 2);
+        self.plotter.cut_until = self.now + self.faults.between(1_000_000, 2_000_000);
+        for (one, other) in few.iter().flat_map(|one| most.iter().map(move |other| (*one, *other)))
+        {
+            self.network.cut(one, other, self.plotter.cut_until);
+            self.network.cut(other, one, self.plotter.cut_until);
         }
     }
 

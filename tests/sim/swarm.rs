@@ -220,25 +220,29 @@ impl Swarm {
         Self { shape, readers, operator, faults, ..self }
     }
 
-    /// Three nodes in fair weather, to which little happens but the plot.
+    /// A few nodes in fair weather, to which little happens but the plot.
     fn about(self, plot: Plot, chance: &mut Chance) -> Self {
         let election_ticks = chance.pick(&[6, 8]);
         let lease = (plot == Plot::LeaseEdge).then(|| longest_lease(election_ticks));
         // As nodes are set: without these two, who misses a leader deposes it.
         let is_usual = matches!(plot, Plot::OneLink | Plot::ClocksSet);
+        // Its leader has to lead on while it is cut off.
+        let is_minority = plot == Plot::Minority;
         let config = Config {
             election_ticks,
             heartbeat_ticks: 1 + chance.below(2) as u32,
             append_bytes_max: chance.pick(&[1, 1, 150, 1 << 20]),
             pre_vote: is_usual || self.shape.config.pre_vote,
-            check_quorum: is_usual || lease.is_some() || self.shape.config.check_quorum,
+            check_quorum: is_usual
+                || lease.is_some()
+                || self.shape.config.check_quorum && !is_minority,
             lease,
             quiet_ticks: None,
             priorities: Vec::new(),
             promotion_lag_max: None,
             ..self.shape.config
         };
-        let nodes = 3;
+        let nodes = if is_minority { chance.pick(&[3, 5]) } else { 3 };
         let shape = Shape {
             nodes: (1..=nodes).map(NodeId).collect(),
             founders: founded_by(nodes),
@@ -261,7 +265,7 @@ impl Swarm {
             pause: 400_000,
             operator: None,
             ambushes: 0,
-            readers: if lease.is_some() { GROUPS.len() * nodes as usize } else { 0 },
+            readers: if lease.is_some() || is_minority { GROUPS.len() * nodes as usize } else { 0 },
             wishes: None,
             units: 60,
             thought: 150_000,

@@ -2,8 +2,9 @@
 //! sent to the leader.
 
 use super::cluster::Chance;
+use super::plots::Plot;
 use super::scanners::Scanners;
-use super::world::{Parcel, World};
+use super::world::{Happening, Parcel, World};
 use eraft::ids::NodeId;
 use eraft::net::message::{Unit, Witness};
 
@@ -16,7 +17,8 @@ impl World {
     /// Sends a client's unit on if it can be witnessed; whether it has.
     pub(crate) fn passes_read_on(&mut self, id: NodeId, unit: &Unit) -> bool {
         let is_of_client = self.tasks.asker(unit.id).is_none() && !Scanners::is_theirs(unit.id);
-        let are_passed_on = Chance::new(self.seed, 0x7769_746e).below(SEEDS_ONE_IN) == 0;
+        let is_plot = self.swarm.plot == Some(Plot::Minority);
+        let are_passed_on = is_plot || Chance::new(self.seed, 0x7769_746e).below(SEEDS_ONE_IN) == 0;
         if !are_passed_on || !is_of_client || !unit.work.reads_keys() {
             return false;
         }
@@ -33,10 +35,18 @@ impl World {
             0 => self.chance.pick(&self.swarm.shape.nodes),
             _ => leader,
         };
-        if to != id {
-            let (witness, disks) = (Witness { era, disk, term }, [self.disk(id), self.disk(to)]);
-            self.send(id, to, Parcel::Witnessed(id, witness, unit.clone(), disks));
+        if to == id {
+            return false;
         }
-        to != id
+        let (witness, disks) = (Witness { era, disk, term }, [self.disk(id), self.disk(to)]);
+        let parcel = Parcel::Witnessed(id, witness, unit.clone(), disks);
+        if is_plot {
+            // They have a lane of their own, which may be free while that of Raft is not.
+            let after = self.network.client_way();
+            self.plan(after, Happening::Deliver(to, parcel));
+        } else {
+            self.send(id, to, parcel);
+        }
+        true
     }
 }
