@@ -5,6 +5,7 @@ mod apart;
 mod budget;
 mod closed;
 mod combined;
+mod consumers;
 mod counters;
 mod databases;
 mod expiry;

@@ -4,6 +4,7 @@ use super::super::arguments::{count, integer, is, natural, syntax};
 use super::groups::{Consumer, Group, Pending};
 use super::held::Stream;
 use super::id::{Id, end, parse, parse_all, shown, start};
+use super::owners::{Names, owners};
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::flow::Shape;
 use crate::kv::keys::{Entry, FITTING_LEVEL, Gathered, Ground, Keys};
@@ -14,7 +15,7 @@ use bytes::Bytes;
 /// XAUTOCLAIM takes so many if the client does not say, and looks at so many for each.
 const CLAIMED: u64 = 100;
 const LOOKS_EACH: u64 = 10;
-/// From this feature level on XPENDING reads all consumers only if it has found an entry, and was not told whose.
+/// From this feature level on XPENDING looks for names only if it has found an entry, and was not told whose.
 const FEW_NAMES_LEVEL: u32 = 16;
 /// From this one on XAUTOCLAIM does not read the entries that it leaves to others, unless they may have been deleted.
 /// And XCLAIM takes as many as fit its reply.
@@ -78,8 +79,8 @@ pub(super) fn xpending(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
         None => None,
     };
     let mut names = match of.zip(name) {
-        _ if ground.level() < FEW_NAMES_LEVEL => stream.names(group)?,
-        named => named.map(|(number, name)| (number, name.clone())).into_iter().collect(),
+        _ if ground.level() < FEW_NAMES_LEVEL => Names::all(&stream, group)?,
+        named => Names(named.map(|(number, name)| (number, name.clone())).into_iter().collect()),
     };
     let (now, mut found) = (ground.time().0, Gathered::new(ground));
     if most > 0 {
@@ -91,10 +92,7 @@ pub(super) fn xpending(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
             if waits.cast_signed() < idle {
                 return Ok(true);
             }
-            if names.is_empty() {
-                names = stream.names(group)?;
-            }
-            let name = names.get(&pending.consumer).cloned().unwrap_or_default();
+            let name = names.of(&stream, group, pending.consumer)?;
             let one = vec![shown(id), Reply::Bulk(name), count(waits), count(pending.deliveries)];
             Ok(found.push(Reply::Array(one)) && found.len() < most)
         })?;
@@ -111,13 +109,10 @@ fn summary(stream: &Stream<'_>, group: Group) -> Answer {
     let Some((first, last)) = first.zip(stream.last_pending(group)?) else {
         return Ok(Reply::Array(vec![Reply::Integer(0), Reply::Nil, Reply::Nil, Reply::NilArray]));
     };
-    let mut consumers = Vec::new();
-    for (name, consumer) in stream.consumers(group)? {
-        let has = stream.count_pending(group, Some(consumer.number))?;
-        if has > 0 {
-            consumers.push(Reply::Array(vec![Reply::Bulk(name), Reply::text(has.to_string())]));
-        }
-    }
+    let show = |(name, has): (Bytes, u64)| {
+        Reply::Array(vec![Reply::Bulk(name), Reply::text(has.to_string())])
+    };
+    let consumers = owners(stream, group)?.into_iter().map(show).collect();
     let all = count(stream.count_pending(group, None)?);
     Ok(Reply::Array(vec![all, shown(first), shown(last), Reply::Array(consumers)]))
 }

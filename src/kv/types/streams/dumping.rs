@@ -128,7 +128,7 @@ impl Restored {
                 let group = self.group.ok_or(MISPLACED)?;
                 let number = match stream.consumer(group, &name)? {
                     Some(known) => known.number,
-                    None => stream.next_member()?,
+                    None => stream.enrol(group, &name)?,
                 };
                 stream.set_consumer(group, &name, Consumer { number, seen, active })?;
                 self.consumer = number;

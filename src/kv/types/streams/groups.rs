@@ -5,9 +5,10 @@
 //! 1 │ group u32 │ name of a consumer       → number │ last seen │ last active, plus one; 0: never
 //! 2 │ group u32 │ id                       → consumer │ time of its delivery │ deliveries
 //! 3 │ group u32 │ consumer u32 │ id        →
+//! 4 │ group u32 │ consumer u32             → its name, if it was made at feature level 28 or later
 //! ```
-//! Groups and consumers are numbered, so that a name costs its bytes once. What is pending stands there twice: by
-//! its id, and by who has it.
+//! Groups and consumers are numbered, so that a name costs nothing for each entry. What is pending stands there twice:
+//! by its id, and by who has it.
 
 use super::held::Stream;
 use super::id::{Id, id_of};
@@ -22,6 +23,10 @@ const GROUP: u8 = 0;
 const CONSUMER: u8 = 1;
 const PENDING: u8 = 2;
 const OWNED: u8 = 3;
+const NAMED: u8 = 4;
+
+/// From this feature level on consumers are found by their numbers too.
+pub(super) const NAMED_LEVEL: u32 = 28;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Group {
@@ -179,13 +184,35 @@ impl Stream<'_> {
     }
 
     /// A number for a new group or consumer.
-    pub(super) fn next_member(&mut self) -> Result<u32, Fault> {
+    fn next_member(&mut self) -> Result<u32, Fault> {
         let mut history = self.held.history();
         history.members += 1;
         let refusal = || ReplyError::err("this stream has had too many groups and consumers");
         let number = u32::try_from(history.members).map_err(|_| refusal())?;
         self.held.set_history(history);
         Ok(number)
+    }
+
+    fn keeps_names(&self) -> bool {
+        self.ground.level() >= NAMED_LEVEL
+    }
+
+    /// The number of a new consumer.
+    pub(super) fn enrol(&mut self, group: Group, name: &[u8]) -> Result<u32, Fault> {
+        let number = self.next_member()?;
+        if self.keeps_names() {
+            self.set(&key(NAMED, &[group.number, number], &[]), name)?;
+        }
+        Ok(number)
+    }
+
+    /// The name of a consumer, if it is kept by its number.
+    pub(super) fn name(&self, group: Group, number: u32) -> Result<Option<Bytes>, Fault> {
+        if self.keeps_names() {
+            self.get(&key(NAMED, &[group.number, number], &[]))
+        } else {
+            Ok(None)
+        }
     }
 
     pub(super) fn group(&self, name: &[u8]) -> Result<Option<Group>, Fault> {
@@ -210,7 +237,9 @@ impl Stream<'_> {
     }
 
     pub(super) fn drop_group(&mut self, name: &[u8], group: Group) -> Result<(), Fault> {
-        for kind in [CONSUMER, PENDING, OWNED] {
+        for kind in
+            [CONSUMER, PENDING, OWNED].into_iter().chain(self.keeps_names().then_some(NAMED))
+        {
             self.take_all(&key(kind, &[group.number], &[]))?;
         }
         self.drop(&key(GROUP, &[], name)).map(drop)
@@ -251,7 +280,7 @@ impl Stream<'_> {
             Some(known) => Consumer { seen, ..known },
             None => {
                 self.ground.notify(Class::Stream, "xgroup-createconsumer");
-                Consumer { number: self.next_member()?, seen, active: None }
+                Consumer { number: self.enrol(group, name)?, seen, active: None }
             }
         };
         self.set_consumer(group, name, consumer)?;
@@ -273,6 +302,9 @@ impl Stream<'_> {
         }
         self.take_all(&own)?;
         self.drop(&key(CONSUMER, &[group.number], name))?;
+        if self.keeps_names() {
+            self.drop(&key(NAMED, &[group.number, consumer.number], &[]))?;
+        }
         Ok(ids.len() as u64)
     }
 
@@ -288,12 +320,6 @@ impl Stream<'_> {
 
     pub(super) fn count_consumers(&self, group: Group) -> Result<u64, Fault> {
         Ok(self.extent(&key(CONSUMER, &[group.number], &[]))?.1)
-    }
-
-    /// The names of a group's consumers, by their numbers.
-    pub(super) fn names(&self, group: Group) -> Result<BTreeMap<u32, Bytes>, Fault> {
-        let consumers = self.consumers(group)?.into_iter();
-        Ok(consumers.map(|(name, consumer)| (consumer.number, name)).collect())
     }
 
     /// An entry that is pending in a group.
@@ -331,6 +357,26 @@ impl Stream<'_> {
     /// How many entries are pending, of one consumer or of all.
     pub(super) fn count_pending(&self, group: Group, of: Option<u32>) -> Result<u64, Fault> {
         Ok(self.extent(&start_of(group, of))?.1)
+    }
+
+    /// The same for each consumer that has any, by its number.
+    pub(super) fn count_owned(&self, group: Group) -> Result<BTreeMap<u32, u64>, Fault> {
+        /// So many of one consumer are gone through sooner than the end of them is searched for.
+        const FEW: u64 = 100;
+        let (mut counts, mut next) = (BTreeMap::new(), Some(0_u32));
+        while let Some(from) = next.take() {
+            self.each(&key(OWNED, &[group.number], &[]), &from.to_be_bytes(), &mut |rest, _| {
+                let consumer = u32::from_be_bytes(*rest.first_chunk().ok_or_else(damaged)?);
+                let count = counts.entry(consumer).or_insert(0);
+                *count += 1;
+                if *count > FEW {
+                    *count = self.count_pending(group, Some(consumer))?;
+                    next = consumer.checked_add(1);
+                }
+                Ok(*count <= FEW)
+            })?;
+        }
+        Ok(counts)
     }
 
     /// Goes through the ids that are pending, of one consumer or of all, from there on.

@@ -1,10 +1,11 @@
 //! XINFO: what is known of a stream, its groups and their consumers.
 
 use super::super::arguments::{count, integer, is, syntax};
-use super::groups::{Consumer, Group};
+use super::groups::{Consumer, Group, NAMED_LEVEL};
 use super::held::{BLOCK, Span, Stream};
 use super::id::{Id, shown};
 use super::members::group_of;
+use super::owners::Names;
 use super::progress::Course;
 use crate::kv::answer::{Answer, Fault};
 use crate::kv::flow::{ALL_READS_LEVEL, Shape};
@@ -32,8 +33,12 @@ pub(super) fn consumers(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let stream = stream_of(entry, ground)?;
     let group = group_of(&stream, &words[2], &words[3])?;
     let now = ground.time().0;
+    let owned = (ground.level() >= NAMED_LEVEL).then(|| stream.count_owned(group)).transpose()?;
     let show = |(name, consumer): (Bytes, Consumer)| {
-        let pending = stream.count_pending(group, Some(consumer.number))?;
+        let pending = match &owned {
+            Some(owned) => owned.get(&consumer.number).copied().unwrap_or(0),
+            None => stream.count_pending(group, Some(consumer.number))?,
+        };
         Ok(map([
             ("name", Reply::Bulk(name)),
             ("pending", count(pending)),
@@ -124,10 +129,10 @@ fn listed(ground: &dyn Ground, items: impl Iterator<Item = Answer>) -> Answer {
 }
 
 fn full_group(stream: &Stream<'_>, name: Bytes, group: Group, most: u64) -> Answer {
-    let names = stream.names(group)?;
+    let mut names = Names::all(stream, group)?;
     let mut pending = Gathered::once_unbounded(stream.ground);
     stream.each_pending(group, None, 0, &mut |id, one| {
-        let name = names.get(&one.consumer).cloned().unwrap_or_default();
+        let name = names.of(stream, group, one.consumer)?;
         let parts = vec![shown(id), Reply::Bulk(name), count(one.time), count(one.deliveries)];
         Ok(pending.push(Reply::Array(parts)) && pending.len() < most)
     })?;

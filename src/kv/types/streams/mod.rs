@@ -8,6 +8,7 @@ mod held;
 mod id;
 mod info;
 mod members;
+mod owners;
 mod progress;
 mod reading;
 mod writing;
