@@ -4,7 +4,7 @@
 //! read may be answered as soon as that index is applied. All reads that wait when a round starts share
 //! it; those that come while it is under way share the next one. A follower asks its leader for the
 //! index. Before the leader has committed an entry of its own term, it does not know the commit index
-//! of its predecessors, so reads wait for that.
+//! of its predecessors, so reads wait for that. `lease` and `witness` do without the round.
 
 use super::leader::Leader;
 use super::log::Log;

@@ -3,7 +3,7 @@
 //! time, and says what it wants done. The actor around it has nothing to decide.
 //!
 //! A unit becomes an entry in `units`, which is written and applied by `readys`; `care` looks after lead and members,
-//! `expiry` after keys that are due, `offers` after snapshots.
+//! `expiry` after keys that are due, `offers` after snapshots; `standing` answers questions.
 //!
 //! What must always hold:
 //! - a message that promises something leaves only after the sync that covers it;
@@ -15,6 +15,7 @@ mod care;
 mod expiry;
 mod offers;
 mod readys;
+mod standing;
 mod units;
 
 use super::backlog::Backlog;
@@ -32,18 +33,13 @@ use super::proposals::Proposals;
 use super::reads::Reads;
 use super::receivers::Receivers;
 use super::tidying::Tidying;
-use crate::actors::liveness::Health;
 use crate::controls::{Control, active};
-use crate::ids::{Era, Generation, GroupId, Incarnation, Index, NodeId, ReadyNumber, Term};
+use crate::ids::{Generation, GroupId, Incarnation, Index, NodeId, ReadyNumber, Term};
 use crate::limits;
 use crate::net::message::{Refusal, Unit};
-use crate::raft::{
-    Decree, DecreeError, Membership, Message, MessageBody, Raft, ReadContext, Ready, Role, Status,
-    StepError,
-};
+use crate::raft::{Message, MessageBody, Raft, ReadContext, Ready, StepError};
 use crate::time::{MonoMillis, UnixMillis};
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::Arc;
 
 /// How long the leader waits for a tick entry that expires keys before it proposes another.
 const DUE_RETRY_MILLIS: u64 = 1_000;
@@ -234,51 +230,6 @@ impl Driver {
         self.value_limit = bytes;
     }
 
-    /// The life of this driver: completions of another are dropped.
-    #[must_use]
-    pub fn generation(&self) -> Generation {
-        self.generation
-    }
-
-    /// How the core stands.
-    #[must_use]
-    pub fn status(&self) -> Status {
-        self.raft.status()
-    }
-
-    /// What lets this replica go on alone in a later era; see [`Raft::decree`].
-    ///
-    /// # Errors
-    /// When it cannot.
-    pub fn decree(&self, era: Era) -> Result<Decree, DecreeError> {
-        self.raft.decree(self.raft.membership().disk(self.node), era)
-    }
-
-    /// Who leads, as far as this replica knows.
-    #[must_use]
-    pub fn lead(&self) -> Lead {
-        self.lead
-    }
-
-    /// The leader before, if this replica leads because that one wanted it, and was not behind with applying.
-    #[must_use]
-    pub fn lead_given_by(&self) -> Option<NodeId> {
-        let leads = self.lead.role == Role::Leader;
-        self.given.filter(|given| leads && given.0 == self.lead.term).map(|given| given.1)
-    }
-
-    /// The group.
-    #[must_use]
-    pub fn group(&self) -> GroupId {
-        self.group
-    }
-
-    /// The newest membership in force.
-    #[must_use]
-    pub fn membership(&self) -> &Membership {
-        self.raft.membership()
-    }
-
     /// Takes an event in, and says what is to be done.
     pub fn handle(&mut self, event: Event, now: Now, out: &mut Effects) {
         self.raft.set_clock(now.mono.0);
@@ -363,75 +314,6 @@ impl Driver {
         self.care(now);
         self.turn(now, witnessed, out);
         self.neighbours.keep_watch(&mut self.raft);
-    }
-
-    /// When messages that are kept back may go: [`Event::Alarm`] is wanted then, well before the next tick.
-    #[must_use]
-    pub fn held_until(&self) -> Option<MonoMillis> {
-        self.raft.held_until().map(MonoMillis)
-    }
-
-    /// Whether nothing has to be done here until something happens: no ticks are needed.
-    #[must_use]
-    pub fn is_asleep(&self) -> bool {
-        self.raft.is_quiet()
-            && self.raft.applied_index() == self.raft.last_index()
-            && self.unsynced.is_empty()
-            && self.line.is_empty()
-            && self.queued.is_empty()
-            && self.reads.units() == 0
-            && self.due_entry.is_none()
-            && self.questions.is_empty()
-            && !self.caring
-            && self.leaving.is_empty()
-            && !self.passing.holds()
-    }
-
-    /// Whether it votes, and has had everything that its group had when it asked; `None`: as
-    /// before, or nobody knows.
-    pub fn is_fresh(&mut self) -> Option<bool> {
-        if self.freshness == Freshness::Unknown && self.is_asleep() {
-            // The leader has found that everybody has everything.
-            self.freshness = Freshness::Fresh;
-        }
-        let is_fresh = self.freshness.judge(self.raft.applied_index())?;
-        Some(is_fresh && self.raft.membership().is_voter(self.node))
-    }
-
-    /// Whether entries have waited for seconds to be applied here.
-    #[must_use]
-    pub fn lags(&self) -> bool {
-        self.backlog.is_behind()
-    }
-
-    /// Whether the entry is not applied here yet.
-    #[must_use]
-    pub fn lacks(&self, index: Index) -> bool {
-        self.raft.applied_index() < index
-    }
-
-    /// Whether [`Event::Measure`] would be of use.
-    #[must_use]
-    pub fn wants_measure(&self) -> bool {
-        self.freshness == Freshness::Unknown && self.lead.leader.is_some()
-    }
-
-    /// Whether it is a copy for reading, and no member.
-    #[must_use]
-    pub fn is_observer(&self) -> bool {
-        self.raft.is_observer()
-    }
-
-    /// Whether it may be asked to read, though it does not lead.
-    #[must_use]
-    pub fn can_observe(&self) -> bool {
-        self.raft.can_observe() && !self.reads.are_late(self.handed_over) && !self.backlog.is_late()
-    }
-
-    /// Whether this is how it takes the nodes to be.
-    #[must_use]
-    pub fn knows(&self, health: &Arc<Health>) -> bool {
-        self.neighbours.knows(health)
     }
 
     /// A core that sleeps is not ticked, but it promised things for so many ticks.

@@ -3,9 +3,9 @@
 use super::driver::Driver;
 use super::event::{Applied, ApplyItem, Effects, Event, Now, ReplyTo};
 use super::payload::PayloadKind;
-use crate::ids::{Generation, GroupId, Incarnation, Index, NodeId};
+use crate::ids::{Era, Generation, GroupId, Incarnation, Index, NodeId};
 use crate::kv::Command;
-use crate::net::message::{Ask, Outcome, Refusal, Unit, UnitId, Work};
+use crate::net::message::{Ask, Outcome, Refusal, Unit, UnitId, Witness, Work};
 use crate::raft::{Config, Message, MessageBody, Raft, Restored, Role};
 use crate::time::{MonoMillis, UnixMillis};
 use bytes::Bytes;
@@ -202,6 +202,25 @@ fn an_offer_that_is_lost_holds_nobody_up_for_long() {
     trio.events.push_back((ONE, Event::Tick));
     trio.settle();
     assert_eq!((trio.leader(), trio.outcome(1)), (Some(ONE), Some(&None)));
+}
+
+#[test]
+fn a_witness_does_not_speak_for_reads_that_the_hand_over_has_held() {
+    let mut trio = Trio::new();
+    trio.lost = |_| true;
+    let term = trio.drivers[1].witness().unwrap();
+    trio.events.push_back((ONE, Event::Transfer(TWO)));
+    trio.ask(ONE, 1, get());
+    trio.settle();
+    trio.now += 200;
+    let witness = Witness { era: Era::default(), disk: Incarnation(2), term };
+    trio.events.push_back((ONE, Event::Witnessed(TWO, witness, Vec::new())));
+    trio.settle();
+    assert_eq!(trio.outcome(1), None, "it began after the witness had spoken");
+    trio.lost = |_| false;
+    trio.events.extend((0..8).map(|_| (ONE, Event::Tick)));
+    trio.settle();
+    assert_eq!(trio.outcome(1), Some(&None));
 }
 
 #[test]
