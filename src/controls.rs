@@ -82,6 +82,9 @@ controls! {
     RowsBesideDesk = "look at rows while a change of them is still in the hand",
     WitnessWithoutQuorum = "take any witness of a read for a quorum",
     WitnessOfOtherTerm = "believe a witness who follows in another term",
+    WriteBeforeTold = "let a write overtake a client that was told of an element",
+    ReadBeforeTold = "let a read overtake a client that was told of an element",
+    WaitThroughMove = "let clients wait on at a bucket that has left",
 }
 
 thread_local! {

@@ -171,6 +171,11 @@ impl Words {
         sources.flat_map(|keys| keys.positions(&self.words)).filter_map(|at| self.words.get(at))
     }
 
+    /// Where a command that waits puts what it takes: that key stands behind its sources.
+    pub(crate) fn destination(&self) -> Option<&Bytes> {
+        self.keys().nth(self.sources().count())
+    }
+
     /// Its keys.
     pub fn keys(&self) -> impl Iterator<Item = &Bytes> {
         self.spec.keys_of(&self.words)

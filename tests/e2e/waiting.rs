@@ -104,6 +104,40 @@ fn jobs_that_come_at_once_go_in_order_and_before_a_newcomer() {
 }
 
 #[test]
+fn the_command_behind_a_push_finds_the_waiting_client_served() {
+    let cluster = Cluster::start_plain(gate::half());
+    let cases = [
+        ("BLPOP k 0", "RPUSH k job", "DEL k", ":0"),
+        ("BLPOP k 0", "RPUSH k job", "LLEN k", ":0"),
+        ("BLMOVE k to LEFT LEFT 0", "RPUSH k job", "LREM to 1 job", ":1"),
+        ("BLMOVE k to LEFT LEFT 0", "RPUSH k job", "EXISTS to", ":1"),
+        ("BZPOPMIN k 0", "ZADD k 1 job", "ZREM k job", ":0"),
+    ];
+    for node in 1..=NODES {
+        let (mut pusher, other) = (cluster.client(node), node % NODES + 1);
+        for (waits, pushes, follows, wanted) in cases {
+            eventually("the client is served first", || {
+                wait_until_blocked(&cluster, 0);
+                pusher.line("DEL k");
+                let mut waiter = cluster.client(other);
+                begin(&mut waiter, waits);
+                wait_until_blocked(&cluster, 1);
+                // A client counts as blocked a moment before the leader knows of it. The write takes the same way,
+                // and the leader's own read is confirmed behind it.
+                cluster.client(other).line("DEL to");
+                (1..=NODES).for_each(|node| says(&mut cluster.client(node), "EXISTS k", ":0"));
+                let pushed = Instant::now();
+                says(&mut pusher, pushes, ":1");
+                let found = pusher.line(follows).to_string();
+                let took = pushed.elapsed();
+                assert!(found == wanted || took >= PATIENCE, "{follows}: {found} within {took:?}");
+                found == wanted && next(&mut waiter).contains("job")
+            });
+        }
+    }
+}
+
+#[test]
 fn waiting_ends_in_time_or_when_somebody_says_so() {
     let cluster = Cluster::start();
     let mut client = cluster.client(2);

@@ -5,6 +5,7 @@ mod notices;
 mod opening;
 mod publishing;
 mod reads;
+mod reports;
 mod storing;
 mod waits;
 
@@ -27,7 +28,6 @@ use crate::store::state::{Batch, Command, Overlay};
 use crate::time::{MonoMillis, UnixMillis};
 use bytes::Bytes;
 use publishing::Untold;
-use reads::not_read;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
@@ -45,8 +45,6 @@ const FREEZE_STEP_BYTES: usize = 512 * 1024;
 const FREEZE_STEP_MILLIS: u64 = 8;
 /// Answers kept back until the sink gets them all together.
 const ANSWERS_MAX: usize = 512;
-/// And for so long while there is more to do, milliseconds.
-const ANSWERS_MILLIS: u64 = 10;
 
 /// See the module's first lines.
 pub struct Applier<S> {
@@ -290,7 +288,7 @@ impl<S: ApplySink> Applier<S> {
                 .get(&group)
                 .is_some_and(|hosted| hosted.generation == generation && hosted.machine.is_some());
             match item {
-                item if !current => self.drop_item(item),
+                item if !current => item.give_up(&mut self.answers),
                 ApplyItem::Entries(entries) => {
                     let mut entries = VecDeque::from(entries);
                     while let Some((entry, routes)) = entries.pop_front() {
@@ -305,10 +303,9 @@ impl<S: ApplySink> Applier<S> {
                         items.push_front(ApplyItem::Entries(entries.into()));
                     }
                 }
-                ApplyItem::Reads { reads, clock, until } => {
-                    self.begin_notices(group, true);
+                ApplyItem::Reads { mut reads, clock, until } => {
+                    self.hold_back(group, &mut reads, clock, until);
                     self.read(group, reads, clock, until);
-                    self.end_notices(group, true);
                 }
                 ApplyItem::LeadBegan(term) => {
                     self.groups
@@ -343,33 +340,6 @@ impl<S: ApplySink> Applier<S> {
         }
     }
 
-    /// Tells the units of work that is not carried out here what can be known of them.
-    fn drop_item(&mut self, item: ApplyItem) {
-        match item {
-            // They are committed: applied here later, or elsewhere.
-            ApplyItem::Entries(entries) => {
-                for (_, routes) in entries {
-                    self.unknown(&routes);
-                }
-            }
-            ApplyItem::Reads { reads, .. } => {
-                self.answers.extend(reads.iter().map(not_read));
-            }
-            ApplyItem::Arrived(..)
-            | ApplyItem::Ahead(_)
-            | ApplyItem::LeadBegan(_)
-            | ApplyItem::LeadEnded => {}
-        }
-    }
-
-    fn unknown(&mut self, routes: &[Route]) {
-        self.answers.extend(
-            routes
-                .iter()
-                .map(|route| (route.to, Answer { unit: route.unit, outcome: Outcome::Unknown })),
-        );
-    }
-
     fn touch(&mut self, group: GroupId) {
         self.with_news.insert(group);
         self.touched.insert(group);
@@ -391,7 +361,7 @@ impl<S: ApplySink> Applier<S> {
             // A snapshot that was installed meanwhile covers it. The driver must hear that it is done.
             hosted.news = true;
             self.touch(group);
-            self.unknown(routes);
+            self.answers.extend(routes.iter().map(Route::unknown));
             return true;
         }
         let overlay = &mut self.overlay;
@@ -431,7 +401,7 @@ impl<S: ApplySink> Applier<S> {
             Ok(Err(failure)) => failure,
             Err(panicked) => Failure::Other(panicked.0),
         };
-        self.unknown(routes);
+        self.answers.extend(routes.iter().map(Route::unknown));
         self.fail(group, generation, failure.at(entry.index));
         false
     }
@@ -468,58 +438,6 @@ impl<S: ApplySink> Applier<S> {
             let outcome =
                 if own.len() == route.replies { Outcome::Done(own) } else { Outcome::Unknown };
             self.answers.push((route.to, Answer { unit: route.unit, outcome }));
-        }
-    }
-
-    /// Before the answers: who hears what an entry did may look at what it left.
-    fn report_holdings(&mut self) {
-        let mut changed = Vec::new();
-        for group in &self.with_news {
-            let Some(hosted) = self.groups.get_mut(group) else { continue };
-            let Some(machine) = &hosted.machine else { continue };
-            let revision = machine.holdings_revision();
-            if revision == hosted.holdings {
-                continue;
-            }
-            let holdings = machine.holdings();
-            // Each page of a move is a revision, too.
-            if let Some(holdings) = holdings.as_ref().filter(|it| it.owned != hosted.served) {
-                hosted.served.clone_from(&holdings.owned);
-                changed.push(*group);
-            }
-            if holdings.is_none_or(|holdings| self.sink.holdings(*group, holdings)) {
-                hosted.holdings = revision;
-            }
-        }
-        changed.into_iter().for_each(|group| self.stir_all(group));
-    }
-
-    /// What is done does not wait for all the long scripts behind it.
-    fn is_late(&mut self) -> bool {
-        self.sink.clock().since(self.reported_at) >= ANSWERS_MILLIS
-    }
-
-    fn report(&mut self) {
-        self.report_holdings();
-        self.call_waiting();
-        self.publish();
-        if !self.answers.is_empty() {
-            self.sink.answers(std::mem::take(&mut self.answers));
-        }
-        for group in std::mem::take(&mut self.with_news) {
-            let Some(hosted) = self.groups.get_mut(&group) else { continue };
-            if !std::mem::take(&mut hosted.news) {
-                continue;
-            }
-            let Some(machine) = &hosted.machine else { continue };
-            if let Some(table) = machine.table() {
-                self.sink.table(table);
-            }
-            self.sink.applied(group, machine.applied(hosted.generation), machine.stats());
-        }
-        if self.entries > 0 || self.commands > 0 {
-            self.sink.worked(self.entries, self.commands, self.overlay.bytes());
-            (self.entries, self.commands) = (0, 0);
         }
     }
 }

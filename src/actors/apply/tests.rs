@@ -2,6 +2,7 @@
 
 mod publishing;
 mod turns;
+mod waits;
 
 use super::{
     Applier, ApplyCommand, ApplySink, Birth, Failure, Holdings, Live, Opened, Publication, Stats,

@@ -22,7 +22,7 @@ pub(in crate::actors::apply) struct Waiting {
     queues: BTreeMap<Bytes, Queue>,
     /// When each gives up.
     ends: BTreeSet<(MonoMillis, Name)>,
-    told: Told,
+    pub(super) told: Told,
     /// Keys at which there may be something for somebody.
     stirred: BTreeSet<Bytes>,
     /// How often in a row those who were told of a key have not come.
@@ -71,9 +71,9 @@ struct Client {
 }
 
 impl Waiting {
-    /// Whether nobody waits, and no bell is left of those who did.
+    /// Whether nobody waits, and no bell or read is left of those who did.
     pub(in crate::actors::apply) fn is_idle(&self) -> bool {
-        self.clients.is_empty() && self.left.is_empty()
+        self.clients.is_empty() && self.left.is_empty() && !self.told.has_freed()
     }
 
     /// The keys at which nobody waits any more, since this was asked last.
@@ -245,11 +245,11 @@ impl Waiting {
         ended
     }
 
-    /// All of them, who are forgotten.
+    /// All of them and the reads behind those who were told, who are forgotten.
     pub(in crate::actors::apply) fn take_all(&mut self) -> Vec<Name> {
-        let Self { clients, queues, left, .. } = std::mem::take(self);
+        let Self { clients, queues, left, told, .. } = std::mem::take(self);
         self.left = left.into_iter().chain(queues.into_keys()).collect();
-        clients.into_keys().collect()
+        clients.into_keys().chain(told.into_reads()).collect()
     }
 }
 

@@ -4,11 +4,12 @@
 use super::caretaker::Wish;
 use crate::actors::liveness::Health;
 use crate::ids::{Generation, GroupId, Incarnation, Index, NodeId, ReadyNumber, Term};
-use crate::kv::Words;
-use crate::net::message::{Answer, Unit, UnitId, Witness, Work};
+use crate::net::message::{Answer, Outcome, Refusal, Unit, UnitId, Witness, Work};
 use crate::raft::{Entry, Membership, MembershipChange, Message, ProposeError, Role, SnapshotMeta};
 use crate::store::wal::LogWrite;
 use crate::time::{MonoMillis, UnixMillis};
+use bytes::Bytes;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The time at which an event is handled.
@@ -167,8 +168,8 @@ pub struct Call {
     pub to: ReplyTo,
     /// The name under which its command will come.
     pub unit: UnitId,
-    /// That command.
-    pub words: Words,
+    /// The keys at which others stand behind it.
+    pub keys: BTreeSet<Bytes>,
     /// Until when it is waited for.
     pub until: MonoMillis,
 }
@@ -242,6 +243,13 @@ pub struct Route {
     pub replies: usize,
 }
 
+impl Route {
+    /// Its entry is committed, and is applied later or elsewhere.
+    pub(in crate::actors) fn unknown(&self) -> (ReplyTo, Answer) {
+        (self.to, Answer { unit: self.unit, outcome: Outcome::Unknown })
+    }
+}
+
 /// A read that is confirmed: it may be answered from the state as it is now. Or a later piece of a
 /// long reply, which is answered from the view of its first.
 #[derive(Debug)]
@@ -252,6 +260,13 @@ pub struct ConfirmedRead {
     pub unit: UnitId,
     /// What it asks.
     pub work: Work,
+}
+
+impl ConfirmedRead {
+    /// This replica cannot answer it.
+    pub(in crate::actors) fn not_read(&self) -> (ReplyTo, Answer) {
+        (self.to, Answer { unit: self.unit, outcome: Outcome::NotDone(Refusal::NoReplica) })
+    }
 }
 
 /// Work for the apply thread, in this order.
@@ -278,6 +293,19 @@ pub enum ApplyItem {
     LeadEnded,
     /// This replica leads in this term: the key events of its entries are sent from here.
     LeadBegan(Term),
+}
+
+impl ApplyItem {
+    /// It is not carried out here: its units are told what can be known of them.
+    pub(in crate::actors) fn give_up(self, answers: &mut Vec<(ReplyTo, Answer)>) {
+        match self {
+            Self::Entries(entries) => {
+                answers.extend(entries.iter().flat_map(|(_, routes)| routes).map(Route::unknown));
+            }
+            Self::Reads { reads, .. } => answers.extend(reads.iter().map(ConfirmedRead::not_read)),
+            Self::Arrived(..) | Self::Ahead(_) | Self::LeadBegan(_) | Self::LeadEnded => {}
+        }
+    }
 }
 
 /// What became of a proposal of a change: where it stands in the log, or why it never will. The number names

@@ -1,15 +1,20 @@
 //! The line in which commands that wait (BLPOP and its kin) go into the log. Clients that were told of something to
-//! take answer from all nodes, the nearest first: here they are put back into the order in which they were told,
-//! and who has not waited at all stands behind them.
+//! take answer from all nodes, the nearest first: here they are put back into the order in which they were told.
+//! Other writes to their keys stand behind them, since Redis serves them before the next command. Reads do that on
+//! the apply thread (`apply/told.rs`).
 //!
 //! Nobody waits here for longer than the time that the last one before it was given.
 
 use super::event::{Call, ReplyTo};
-use crate::kv::{Command, Words};
-use crate::net::message::{Ask, Unit, UnitId, Work};
+use crate::controls::{Control, active};
+use crate::kv::Command;
+use crate::net::message::{Unit, UnitId};
 use crate::time::MonoMillis;
 use bytes::Bytes;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+
+/// These pass, so that plain producers do not wait: who was told still finds something, if not the same.
+const HARMLESS: [&str; 7] = ["lpush", "rpush", "lpushx", "rpushx", "zadd", "xadd", "xack"];
 
 /// Units that may go on, in this order.
 type Passed = VecDeque<(ReplyTo, Unit)>;
@@ -28,7 +33,9 @@ pub(super) struct Line {
 
 #[derive(Debug)]
 struct Place {
-    words: Words,
+    keys: BTreeSet<Bytes>,
+    /// At so many of them it is not the first.
+    behind: usize,
     holder: Holder,
 }
 
@@ -49,10 +56,10 @@ impl Line {
     }
 
     /// Keeps a place for a client that is told.
-    pub(super) fn expect(&mut self, Call { to, unit, words, until }: Call) {
+    pub(super) fn expect(&mut self, Call { to, unit, keys, until }: Call) {
         let name = (to, unit);
         if !self.expected.contains_key(&name) {
-            let number = self.join(words, Holder::Expected { name, until });
+            let number = self.join(keys, Holder::Expected { name, until });
             self.expected.insert(name, number);
         }
     }
@@ -72,12 +79,14 @@ impl Line {
                 Holder::There(from, unit);
             return self.advance(vec![number], passed);
         }
-        match taker(&unit) {
-            Some(words) if words.sources().any(|key| self.keys.contains_key(key)) => {
-                self.join(words.clone(), Holder::There(from, unit));
-            }
-            _ => passed.push_back((from, unit)),
+        let mut keys = BTreeSet::new();
+        for command in unit.work.commands().filter(|it| unit.id.yields() || it.waits()) {
+            self.add_contested(command, &mut keys);
         }
+        if keys.is_empty() || active(Control::WriteBeforeTold) {
+            return passed.push_back((from, unit));
+        }
+        self.join(keys, Holder::There(from, unit));
     }
 
     /// Those who have not come in their time are not waited for any more.
@@ -98,16 +107,30 @@ impl Line {
         self.pass_over(MonoMillis(u64::MAX), passed);
     }
 
-    fn join(&mut self, words: Words, holder: Holder) -> u64 {
-        self.last += 1;
-        for key in words.sources() {
-            let numbers = self.keys.entry(key.clone()).or_default();
-            // A command may name a key twice.
-            if numbers.back() != Some(&self.last) {
-                numbers.push_back(self.last);
+    /// The keys at which this command has to stand behind others. At the rest it keeps nobody waiting.
+    fn add_contested(&self, command: &Command, keys: &mut BTreeSet<Bytes>) {
+        match command {
+            Command::Words(words) if HARMLESS.contains(&words.spec().name) => {}
+            Command::Together { watched, commands } if watched.is_empty() => {
+                commands.iter().for_each(|command| self.add_contested(command, keys));
             }
+            _ => command.each_key(|key| {
+                if self.keys.contains_key(key) {
+                    keys.insert(key.clone());
+                }
+            }),
         }
-        self.places.insert(self.last, Place { words, holder });
+    }
+
+    fn join(&mut self, keys: BTreeSet<Bytes>, holder: Holder) -> u64 {
+        self.last += 1;
+        let mut behind = 0;
+        for key in &keys {
+            let numbers = self.keys.entry(key.clone()).or_default();
+            behind += usize::from(!numbers.is_empty());
+            numbers.push_back(self.last);
+        }
+        self.places.insert(self.last, Place { keys, behind, holder });
         self.last
     }
 
@@ -115,8 +138,7 @@ impl Line {
     fn advance(&mut self, mut numbers: Vec<u64>, passed: &mut Passed) {
         while let Some(number) = numbers.pop() {
             let Some(place) = self.places.get(&number) else { continue };
-            let is_first = |key| self.keys.get(key).and_then(VecDeque::front) == Some(&number);
-            if matches!(place.holder, Holder::There(..)) && place.words.sources().all(is_first) {
+            if matches!(place.holder, Holder::There(..)) && place.behind == 0 {
                 numbers.extend(self.leave(number, passed));
             }
         }
@@ -129,52 +151,55 @@ impl Line {
             passed.push_back((from, unit));
         }
         let mut next = Vec::new();
-        for key in place.words.sources() {
+        for key in &place.keys {
             let Some(numbers) = self.keys.get_mut(key) else { continue };
-            if numbers.front() == Some(&number) {
-                numbers.pop_front();
-                next.extend(numbers.front());
-            }
+            numbers.pop_front();
+            next.extend(numbers.front());
             if numbers.is_empty() {
                 self.keys.remove(key);
             }
         }
+        for number in &next {
+            self.places.get_mut(number).expect("it is in the line").behind -= 1;
+        }
         next
     }
-}
-
-/// The command of a unit, if it would wait. Such a one travels alone.
-fn taker(unit: &Unit) -> Option<&Words> {
-    let Work::Keys(asks) = &unit.work else { return None };
-    let [Ask { command: Command::Words(words), .. }] = asks.as_slice() else { return None };
-    words.patience().map(|_| words)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::ids::GroupId;
+    use crate::kv::Words;
+    use crate::net::message::{Ask, Work};
     use proptest::prelude::*;
 
     const FROM: ReplyTo = ReplyTo::Worker(0);
 
     fn expect(line: &mut Line, unit: u64, command: &str, until: u64) {
         let until = MonoMillis(until);
-        line.expect(Call { to: FROM, unit: UnitId(unit), words: Words::of_line(command), until });
+        let keys = Words::of_line(command).keys().cloned().collect();
+        line.expect(Call { to: FROM, unit: UnitId(unit), keys, until });
     }
 
     fn passing(act: impl FnOnce(&mut Passed)) -> Vec<u64> {
         let mut passed = Passed::new();
         act(&mut passed);
-        passed.into_iter().map(|(_, unit)| unit.id.0).collect()
+        passed.into_iter().map(|(_, unit)| unit.id.0 & !UnitId(0).yielding().0).collect()
+    }
+
+    fn words(command: &str) -> Command {
+        Command::Words(Words::of_line(command))
     }
 
     fn come(line: &mut Line, unit: u64, command: &str) -> Vec<u64> {
-        let work = Work::Keys(vec![Ask {
-            command: Command::Words(Words::of_line(command)),
-            session: None,
-        }]);
-        let unit = Unit { id: UnitId(unit), group: GroupId(1), work };
+        bring(line, UnitId(unit), [words(command)])
+    }
+
+    fn bring(line: &mut Line, id: UnitId, commands: impl IntoIterator<Item = Command>) -> Vec<u64> {
+        let asks = commands.into_iter().map(|command| Ask { command, session: None });
+        let work = Work::Keys(asks.collect());
+        let unit = Unit { id, group: GroupId(1), work };
         passing(|passed| line.come(FROM, unit, passed))
     }
 
@@ -188,6 +213,26 @@ mod tests {
         assert_eq!(line.units(), 1);
         assert_eq!(come(&mut line, 1, "BLPOP a 0"), [1, 2]);
         assert!(line.is_empty());
+    }
+
+    #[test]
+    fn other_writes_stand_behind_them_at_source_and_destination_unless_they_only_add() {
+        let mut line = Line::default();
+        expect(&mut line, 1, "BLMOVE a b LEFT LEFT 0", 20);
+        let exec =
+            |watched, command| [Command::Together { watched, commands: vec![words(command)] }];
+        let mut passes = |unit, all: &[Command]| {
+            bring(&mut line, UnitId(unit).yielding(), all.to_vec()) == [unit]
+        };
+        assert!(!passes(2, &[words("SADD c member"), words("LPOP a")]));
+        assert!(!passes(3, &exec(vec![], "LTRIM a 1 0")));
+        assert!(!passes(4, &[Command::Del { keys: vec!["a".into(), "b".into()] }]));
+        assert!(!passes(5, &exec(vec![("b".into(), 1)], "SPOP c")));
+        assert!(passes(6, &[words("SPOP c"), words("LPUSH a job")]));
+        assert!(passes(7, &exec(vec![], "LPUSH a job")));
+        assert_eq!(come(&mut line, 8, "LTRIM a 1 0"), [8], "a native client's push may follow it");
+        assert_eq!(come(&mut line, 1, "BLMOVE a b LEFT LEFT 0"), [1, 2, 3, 4, 5]);
+        assert!(line.is_empty() && line.keys.is_empty());
     }
 
     #[test]

@@ -322,7 +322,8 @@ impl Turn {
             let asks = if self.is_brief { in_order(unit.asks) } else { unit.asks };
             (unit.target, Work::Keys(asks))
         });
-        let ticket = (units.len() > 0).then(|| router.submit_as(self.name, units, mode))?;
+        let name = |new: UnitId| self.name.take().unwrap_or(new.yielding());
+        let ticket = (units.len() > 0).then(|| router.submit_as(name, units, mode))?;
         if let Some(recall) = self.recall.take() {
             ticket.heed(recall);
         }

@@ -244,15 +244,13 @@ impl Router {
         units: impl IntoIterator<Item = (Target, Work), IntoIter: ExactSizeIterator>,
         mode: Mode,
     ) -> Ticket {
-        self.submit_as(None, units, mode)
+        self.submit_as(|id| id, units, mode)
     }
 
-    /// The same; the first under a name that [`Rest::sequel`] gave.
-    ///
-    /// [`Rest::sequel`]: rests::Rest::sequel
+    /// The same under the names that `name` makes of new ones.
     pub(in crate::actors) fn submit_as(
         &self,
-        mut name: Option<UnitId>,
+        mut name: impl FnMut(UnitId) -> UnitId,
         units: impl IntoIterator<Item = (Target, Work), IntoIter: ExactSizeIterator>,
         mode: Mode,
     ) -> Ticket {
@@ -262,7 +260,7 @@ impl Router {
         let now = inner.shared.mono();
         for ((target, mut work), promise) in units.zip(promises) {
             inner.renew(&mut work);
-            let id = name.take().unwrap_or_else(|| inner.name());
+            let id = name(inner.name());
             inner.admit(id, target, work, mode, Sink::Asker(promise), now);
         }
         drop(inner);

@@ -131,11 +131,21 @@ impl Command {
     #[must_use]
     pub fn stored_keys(&self) -> Vec<Bytes> {
         let mut keys = Vec::new();
+        self.each_key(|key| keys.push(key.clone()));
+        keys
+    }
+
+    /// Shows those one by one.
+    pub(crate) fn each_key(&self, mut each: impl FnMut(&Bytes)) {
         self.any_key(&mut |key| {
-            keys.push(key.clone());
+            each(key);
             false
         });
-        keys
+    }
+
+    /// Whether its client waits at them for something to take.
+    pub(crate) fn waits(&self) -> bool {
+        matches!(self, Self::Words(words) if words.patience().is_some())
     }
 
     /// How many keys it watches, if it is a transaction.

@@ -9,7 +9,8 @@ use crate::time::UnixMillis;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// Names a unit to whoever sent it. Others know nothing of it but its [sequel](UnitId::sequel).
+/// Names a unit to whoever sent it. Others know nothing of it but its [sequel](UnitId::sequel), and whether
+/// it [yields](UnitId::yielding).
 #[derive(
     Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize,
 )]
@@ -21,11 +22,24 @@ impl UnitId {
     pub(crate) const WORKER_SHIFT: u32 = 48;
     /// No sender counts so far.
     const HAS_SEQUEL: u64 = 1 << 47;
+    const YIELDS: u64 = 1 << 46;
 
     /// Where a router begins to count. Answers go to a node, whichever process that is by then: one
     /// for the process before must find no unit of its name.
     pub(crate) fn before_first(worker: u16, random: u64) -> u64 {
-        (u64::from(worker) << Self::WORKER_SHIFT) | (random % (Self::HAS_SEQUEL / 2))
+        (u64::from(worker) << Self::WORKER_SHIFT) | (random % (Self::YIELDS / 2))
+    }
+
+    /// The name of a unit that may be held back for clients who wait, since none behind it counts on its place. That
+    /// is so for a turn of a Redis connection, and not for the writes of a native client, which are a unit each.
+    #[must_use]
+    pub fn yielding(self) -> Self {
+        Self(self.0 | Self::YIELDS)
+    }
+
+    /// Whether it is such a name. Earlier releases, and nodes that pass a unit on, do not say it.
+    pub(crate) fn yields(self) -> bool {
+        self.0 & Self::YIELDS != 0
     }
 
     /// The name of a [`Work::Await`] whose client will send its command under this name.
@@ -147,6 +161,12 @@ pub struct Await {
 }
 
 impl Work {
+    /// Those on keys, if it has such.
+    pub(crate) fn commands(&self) -> impl Iterator<Item = &Command> {
+        let asks = if let Self::Keys(asks) = self { &asks[..] } else { &[] };
+        asks.iter().map(|ask| &ask.command)
+    }
+
     /// Whether it reads keys and does nothing else: then it has no order among other units.
     #[must_use]
     pub fn reads_keys(&self) -> bool {
@@ -183,13 +203,13 @@ impl Work {
 
     /// Whether all nodes of a cluster of this feature level know its commands.
     pub(crate) fn is_known(&self, level: u32) -> bool {
-        !matches!(self, Work::Keys(asks) if asks.iter().any(|ask| !ask.command.is_known(level)))
+        self.commands().all(|command| command.is_known(level))
     }
 
     /// Whether it names the moment for which others wait.
     #[must_use]
     pub fn is_moment(&self) -> bool {
-        matches!(self, Work::Keys(asks) if asks.iter().any(|ask| matches!(ask.command, Command::Save { .. })))
+        self.commands().any(|command| matches!(command, Command::Save { .. }))
     }
 
     /// An upper bound of what it takes in an entry or a frame, bytes: a command's fields besides its

@@ -2,7 +2,7 @@
 
 use super::{AfterFreeze, Applier};
 use crate::actors::apply::command::{ApplySink, Failure};
-use crate::actors::group::event::{ConfirmedRead, ReplyTo};
+use crate::actors::group::event::ConfirmedRead;
 use crate::actors::supervision::guarded;
 use crate::ids::GroupId;
 use crate::kv::FORESEEN_COMMANDS;
@@ -22,6 +22,7 @@ impl<S: ApplySink> Applier<S> {
         now: UnixMillis,
         until: Option<MonoMillis>,
     ) {
+        self.begin_notices(group, true);
         let first = self.answers.len();
         let hosted = &self.groups[&group];
         let (generation, mut machine) = (hosted.generation, hosted.machine.as_ref());
@@ -30,7 +31,7 @@ impl<S: ApplySink> Applier<S> {
         let (mut reads, mut answered) = (reads.into_iter(), 0);
         while let Some(read) = reads.next() {
             let Some(whole) = machine else {
-                self.answers.push(not_read(&read));
+                self.answers.push(read.not_read());
                 continue;
             };
             match read.work {
@@ -68,7 +69,7 @@ impl<S: ApplySink> Applier<S> {
                 }
             };
             // What rests on a row that cannot be read is no answer; another replica may have it.
-            self.answers.push(not_read(&read));
+            self.answers.push(read.not_read());
             failed = Some(trouble);
             machine = None;
         }
@@ -94,9 +95,6 @@ impl<S: ApplySink> Applier<S> {
         if let Some(trouble) = failed {
             self.fail(group, generation, Failure::Other(format!("a read: {trouble}")));
         }
+        self.end_notices(group, true);
     }
-}
-
-pub(super) fn not_read(read: &ConfirmedRead) -> (ReplyTo, Answer) {
-    (read.to, Answer { unit: read.unit, outcome: Outcome::NotDone(Refusal::NoReplica) })
 }

@@ -1,15 +1,17 @@
 //! Clients that wait for something to take, as far as the applier is concerned: see [`Waiting`].
 
 use super::super::machine::Machine;
-use super::super::told::Name;
+use super::super::told::{HeldRead, Name};
 #[cfg(doc)]
 use super::super::waiting::Waiting;
 use super::Applier;
 use crate::actors::apply::command::{ApplySink, Failure};
 use crate::actors::group::event::ConfirmedRead;
+use crate::controls::{Control, active};
 use crate::ids::GroupId;
 use crate::kv::{Command, Finding, Reply, Words};
 use crate::net::message::{Answer, Outcome, Refusal, Work};
+use crate::time::{MonoMillis, UnixMillis};
 use bytes::Bytes;
 
 /// What a client that waits is told when it should try.
@@ -47,6 +49,21 @@ impl<S: ApplySink> Applier<S> {
         self.fail_if_unread(group);
     }
 
+    /// Takes out the reads that stand behind clients who were told. A lease has to hold now, and not when they go on.
+    pub(super) fn hold_back(
+        &mut self,
+        group: GroupId,
+        reads: &mut Vec<ConfirmedRead>,
+        clock: UnixMillis,
+        until: Option<MonoMillis>,
+    ) {
+        if until.is_none_or(|until| self.sink.clock() < until)
+            && let Some(hosted) = self.groups.get_mut(&group)
+        {
+            hosted.waiting.told.hold(reads, clock);
+        }
+    }
+
     /// A row that a rehearsal could not read would else be laid at the door of the next group.
     fn fail_if_unread(&mut self, group: GroupId) {
         if let (Some(error), Some(hosted)) = (self.overlay.take_error(), self.groups.get(&group)) {
@@ -54,7 +71,7 @@ impl<S: ApplySink> Applier<S> {
         }
     }
 
-    /// Tells those who wait what has come for them.
+    /// Tells those who wait what has come for them, and answers the reads that stood behind others.
     pub(super) fn call_waiting(&mut self) {
         let waits =
             |group: &&GroupId| self.groups.get(group).is_some_and(|it| !it.waiting.is_idle());
@@ -70,12 +87,16 @@ impl<S: ApplySink> Applier<S> {
         let mut rehearsal = machine.rehearse(&self.overlay);
         let mut rehearse = |words: &Words, key: Option<&Bytes>| rehearsal.run(words, key);
         let (called, calls) = hosted.waiting.called(&mut rehearse, self.sink.clock());
+        let freed = hosted.waiting.told.take_freed();
         if !calls.is_empty() {
             self.sink.called(group, calls);
         }
         self.unlisten(group);
         self.tell(called, &SOMETHING);
         self.fail_if_unread(group);
+        for HeldRead { read, clock, .. } in freed {
+            self.read(group, vec![read], clock, None);
+        }
     }
 
     /// Changes of keys at which nobody waits any more ring no bells.
@@ -89,7 +110,9 @@ impl<S: ApplySink> Applier<S> {
 
     /// Buckets have come or gone: who waits at a key that is elsewhere now has to go there.
     pub(super) fn stir_all(&mut self, group: GroupId) {
-        if let Some(hosted) = self.groups.get_mut(&group) {
+        if let Some(hosted) = self.groups.get_mut(&group)
+            && !active(Control::WaitThroughMove)
+        {
             hosted.waiting.stir(hosted.waiting.keys());
         }
     }

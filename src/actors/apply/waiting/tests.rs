@@ -1,6 +1,6 @@
 //! Who is told, and how many commands are tried for that.
 
-use super::super::told::PATIENCE_MILLIS;
+use super::super::told::{MISSES_MAX, PATIENCE_MILLIS};
 use super::*;
 use crate::actors::group::event::ReplyTo;
 use crate::kv::Command;
@@ -85,6 +85,21 @@ fn a_slow_commit_wakes_no_others() {
     (3..=4).for_each(|unit| waiting.arrived((FROM, UnitId(unit))));
     assert!(!waiting.pass_over(MonoMillis(900)));
     assert!(waiting.pass_over(MonoMillis(2_000)), "they may have been refused");
+}
+
+#[test]
+fn nobody_stands_behind_the_clients_of_a_far_router_until_one_is_in_time() {
+    let (mut waiting, most) = (Waiting::default(), u64::from(MISSES_MAX));
+    for unit in 0..most + 3 {
+        keep(&mut waiting, unit, "BLPOP a 0", unit);
+        waiting.stir(waiting.keys());
+        let (_, calls) = waiting.called(&mut |_, _| Finding::End, MonoMillis(0));
+        assert_eq!(calls[0].keys.is_empty(), unit == most || unit == most + 1, "{unit}");
+        if unit > most {
+            waiting.arrived((FROM, UnitId(unit)));
+        }
+        waiting.pass_over(MonoMillis(PATIENCE_MILLIS));
+    }
 }
 
 #[test]

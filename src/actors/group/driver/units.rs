@@ -8,9 +8,9 @@ use crate::actors::group::event::{
 };
 use crate::actors::group::payload::{LOW_DISK_BYTES_MAX, Payload, speaks};
 use crate::ids::{Index, NodeId, Term};
-use crate::kv::{Command, NO_ROOM_LEVEL, VALUE_LIMIT_LEVEL};
+use crate::kv::{NO_ROOM_LEVEL, VALUE_LIMIT_LEVEL};
 use crate::limits;
-use crate::net::message::{Answer, Ask, Hold, Outcome, Refusal, Unit, Witness, Work};
+use crate::net::message::{Answer, Hold, Outcome, Refusal, Unit, Witness, Work};
 use crate::raft::{ProposeError, Role};
 use crate::time::{MonoMillis, UnixMillis};
 use std::collections::VecDeque;
@@ -292,9 +292,7 @@ impl Driver {
 /// Whether clients may bring ever more of it. Workers that wait have one command each, keep their places, and may take
 /// an error for the end.
 fn piles_up(work: &Work) -> bool {
-    let waits =
-        |ask: &Ask| matches!(&ask.command, Command::Words(words) if words.patience().is_some());
-    matches!(work, Work::Keys(asks) if !asks.iter().any(waits))
+    matches!(work, Work::Keys(asks) if !asks.iter().any(|ask| ask.command.waits()))
 }
 
 fn refuse(to: ReplyTo, unit: &Unit, refusal: Refusal, out: &mut Effects) {

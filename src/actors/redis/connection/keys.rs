@@ -36,7 +36,7 @@ impl Connection {
             command = command.limited(rights);
         }
         // Only the leader rings for those who wait.
-        let waits = matches!(&command, Command::Words(words) if words.patience().is_some());
+        let waits = command.waits();
         let may_observe = self.readonly && !command.is_write() && !waits;
         let is_observed = may_observe && self.caller.router.observes(bucket);
         let is_forwarded = may_observe && !is_observed && self.forwards_reads(bucket);
