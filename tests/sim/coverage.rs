@@ -97,6 +97,7 @@ kinds! {
     Reads = "reads answered",
     LeaseReads = "units read by lease",
     WitnessedReads = "units read on the word of a witness",
+    BehindWorkers = "commands right behind a push of which a worker was told",
     HandOffs = "moves handed off",
     Acceptances = "moves accepted",
     GivenUp = "moves given up",

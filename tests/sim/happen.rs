@@ -2,6 +2,7 @@
 
 use super::coverage::Kind;
 use super::properties::Held;
+use super::queues::Queues;
 use super::scanners::Scanners;
 use super::swarm::GROUPS;
 use super::world::{Happening, Parcel, World};
@@ -114,6 +115,7 @@ impl World {
         self.look_after_moves(id);
         self.poll(id);
         self.scan();
+        self.work_queues();
         self.plot_ticks(id);
         self.plan(after, Happening::Tick(id, life));
         self.plan_turns(id);
@@ -269,6 +271,9 @@ impl World {
         if self.tasks.asker(answer.unit).is_some() {
             self.hear_for_moves(answer);
             return Ok(());
+        }
+        if Queues::is_theirs(answer.unit) {
+            return self.queue_answered(&answer);
         }
         if Scanners::is_theirs(answer.unit) {
             return self.scanned(&answer);

@@ -12,6 +12,7 @@
 //!                             ├─► nemesis: faults; plots: faults in a certain order
 //!                             ├─► movers: the table, what an operator wishes; stewards: drivers of moves
 //!                             ├─► helpers: who is named as an observer or a secretary, and hears of it when
+//!                             ├─► queues: workers who wait for jobs
 //!                             └─► clients ─► history ─► linearizability, at the end
 //! ```
 //!
@@ -44,6 +45,7 @@ mod outfit;
 mod plots;
 mod pollers;
 mod properties;
+mod queues;
 mod reconfigure;
 pub(crate) mod run;
 pub(crate) mod runner;

@@ -61,6 +61,8 @@ fn live(world: &mut World) -> Held {
     calm(world)?;
     within_bound(world, "all nodes start", World::all_are_up)?;
     within_bound(world, "every client is answered", |world| world.clients.are_idle())?;
+    within_bound(world, "every job is taken", |world| world.queues.are_done())?;
+    world.queues.end()?;
     world.clients.audit();
     for at in 0..GROUPS.len() {
         world.wake_client(at);

@@ -161,7 +161,7 @@ impl Scanners {
 
     /// Whether this unit is one of theirs, whoever still waits for it.
     pub(crate) fn is_theirs(unit: UnitId) -> bool {
-        unit.0 >= FIRST_UNIT
+        unit.0 / FIRST_UNIT == 1
     }
 }
 

@@ -4,6 +4,7 @@ use super::cluster::{Failure, Output, Part};
 use super::coverage::Kind;
 use super::pollers::Word;
 use super::properties::{Held, Violation};
+use super::queues::Queues;
 use super::world::{Happening, Parcel, World};
 use eraft::actors::group::event::Leaver;
 use eraft::ids::{GroupId, Index, NodeId, Term};
@@ -144,12 +145,13 @@ impl World {
 
     /// Answers to units leave a node.
     pub(crate) fn send_answers(&mut self, id: NodeId, answers: Vec<Answer>) {
+        self.queues.overhear(&answers, self.now);
         for answer in answers {
             if let Some(asker) = self.tasks.asker(answer.unit) {
                 self.send_to_driver(id, asker, answer);
                 continue;
             }
-            if self.loses_answer(id) {
+            if !Queues::is_theirs(answer.unit) && self.loses_answer(id) {
                 continue;
             }
             let after = self.network.client_way();

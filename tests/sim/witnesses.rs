@@ -3,6 +3,7 @@
 
 use super::cluster::Chance;
 use super::plots::Plot;
+use super::queues::Queues;
 use super::scanners::Scanners;
 use super::world::{Happening, Parcel, World};
 use eraft::ids::NodeId;
@@ -16,7 +17,9 @@ const GUESSED_ONE_IN: u64 = 3;
 impl World {
     /// Sends a client's unit on if it can be witnessed; whether it has.
     pub(crate) fn passes_read_on(&mut self, id: NodeId, unit: &Unit) -> bool {
-        let is_of_client = self.tasks.asker(unit.id).is_none() && !Scanners::is_theirs(unit.id);
+        let is_of_client = self.tasks.asker(unit.id).is_none()
+            && !Scanners::is_theirs(unit.id)
+            && !Queues::is_theirs(unit.id);
         let is_plot = self.swarm.plot == Some(Plot::Minority);
         let are_passed_on = is_plot || Chance::new(self.seed, 0x7769_746e).below(SEEDS_ONE_IN) == 0;
         if !are_passed_on || !is_of_client || !unit.work.reads_keys() {

@@ -10,6 +10,7 @@ use super::node::Node;
 use super::plots::{Act, Plotter};
 use super::pollers::Word;
 use super::properties::{Held, Properties, Violation};
+use super::queues::Queues;
 use super::reconfigure::Prospects;
 use super::scanners::Scanners;
 use super::stewards::Tasks;
@@ -108,6 +109,7 @@ pub(crate) struct World {
     pub(crate) movers: Movers,
     pub(crate) tasks: Tasks,
     pub(crate) scanners: Scanners,
+    pub(crate) queues: Queues,
     pub(crate) helpers: Helpers,
     pub(crate) coverage: Coverage,
     pub(crate) chance: Chance,
@@ -144,6 +146,7 @@ impl World {
             movers: swarm.wishes.map(|_| movers_of(&swarm.shape)).unwrap_or_default(),
             tasks: Tasks::default(),
             scanners: swarm.wishes.map(|_| Scanners::new(&swarm.shape)).unwrap_or_default(),
+            queues: Queues::new(seed),
             helpers: Helpers::new(seed),
             coverage: Coverage::default(),
             chance,
