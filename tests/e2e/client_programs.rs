@@ -57,6 +57,7 @@ fn redis_cli_with_protocol_3() {
 #[test]
 fn redis_cli_follows_redirects() {
     let cluster = Cluster::shared();
+    cluster.wait_until_settled();
     let port = (cluster.ports.redis + 1000).to_string();
     let mut session = String::new();
     let mut expected = String::new();
@@ -110,6 +111,8 @@ fn redis_benchmark_with_cluster() {
     let Some(program) = find("redis-benchmark") else {
         return;
     };
+    // It refuses a cluster with one master, and a slow sync may have brought both leads to one node.
+    cluster.wait_until_settled();
     let port = (cluster.ports.redis + 1000).to_string();
     let output = run(
         Command::new(program)
