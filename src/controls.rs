@@ -85,6 +85,7 @@ controls! {
     WriteBeforeTold = "let a write overtake a client that was told of an element",
     ReadBeforeTold = "let a read overtake a client that was told of an element",
     WaitThroughMove = "let clients wait on at a bucket that has left",
+    FullDisksRefuse = "let full disks refuse the entry that their group waits for",
 }
 
 thread_local! {

@@ -35,9 +35,10 @@
 //! | 26 | entries of version 23; `Record::ValueLimit`, and a limit for members; parts of a long string that are all zeros take no room; a trim that leaves little copies that; BITOP counts each string by its own length; a script pays fewer steps for the work of its commands |
 //! | 27 | `PeerMessage::Witnessed` |
 //! | 28 | entries of version 24; the names of consumers are kept by their numbers too; XPENDING and XINFO CONSUMERS count only for those who have entries |
+//! | 29 | `PeerMessage::Scant`; a replica on a full disk takes what its group waits for |
 
 /// The newest level that this program knows.
-pub const LEVEL_NEWEST: u32 = 28;
+pub const LEVEL_NEWEST: u32 = 29;
 /// The level from which on large rows are packed on disk (`store::state`).
 pub const PACKED_LEVEL: u32 = 2;
 /// The level from which on there are users and settings, and nodes tell each other which keys change.

@@ -21,6 +21,7 @@ use crate::talk::{LIMIT, eventually, says, until};
 use crate::tracking::Cache;
 
 const MIB: u32 = 3072;
+const SMALL_MIB: u32 = 640;
 
 #[test]
 fn a_full_disk_refuses_writes_and_recovers() {
@@ -184,7 +185,7 @@ fn shrink(cluster: &mut Cluster, node: u16) -> Mount {
         ["data", "aside"].map(|it| cluster.folder.join(format!("node-{node}/{it}")));
     std::fs::rename(&data, &aside).expect("it can be moved");
     std::fs::create_dir(&data).expect("a folder");
-    let small = Mount::over(&data, 640, "rw").expect("the first one was permitted");
+    let small = Mount::over(&data, SMALL_MIB, "rw").expect("the first one was permitted");
     let copied =
         std::process::Command::new("cp").arg("-a").arg(aside.join(".")).arg(&data).status();
     assert!(copied.is_ok_and(|status| status.success()), "its data fits");
@@ -249,6 +250,66 @@ fn a_leader_with_room_refuses_what_its_followers_have_none_for_and_they_take_any
     let del = Vec::from_iter(["DEL"].into_iter().chain(keys.iter().map(String::as_str)));
     assert_eq!(client.command(&del), Reply::Integer(1));
     drop(ballast);
+    eventually("writes are taken", || client.line("SET k v").is_ok());
+    drop(cluster);
+}
+
+/// A small disk is almost full, between two looks of its node.
+fn fill_at_once(disk: &Mount) {
+    let free = u32::try_from(free_bytes(disk.path()) >> 20).expect("it is small");
+    disk.resize(SMALL_MIB - free + 100);
+}
+
+/// Large values are on their way while something happens. From then on only deletes are taken.
+fn writes_end_in_words(cluster: &mut Cluster, happen: impl FnOnce(&mut Cluster)) {
+    const WRITERS: usize = 4;
+    for group in ["1", "2"] {
+        ran(cluster, &["leader", "transfer", group, "1"]);
+    }
+    let value = &noise(100_000);
+    std::thread::scope(|scope| {
+        for mut client in [(); WRITERS].map(|()| cluster.client(1)) {
+            scope.spawn(move || {
+                let mut set = || client.try_command(&[b"SET", b"k", value]).expect("a reply");
+                let mut reply = set();
+                while reply.is_ok() {
+                    // A full replica does not catch up with much.
+                    std::thread::sleep(Duration::from_millis(40));
+                    reply = set();
+                }
+                assert!(reply.text().starts_with("OOM"), "{reply}");
+            });
+        }
+        eventually("they write", || cluster.client(1).line("EXISTS k") == Reply::Integer(1));
+        happen(cluster);
+    });
+    let mut client = cluster.client(1);
+    let script = ["EVAL", "redis.call('del', KEYS[1]) redis.call('set', KEYS[1], 1)", "1", "k"];
+    eventually("scripts are refused", || client.command(&script).to_string().contains("OOM"));
+    says(&mut client, "DEL k", ":1");
+}
+
+#[test]
+fn what_is_on_its_way_when_disks_fill_at_once_holds_up_no_delete() {
+    let permit = gate::half();
+    let Some(roomy) = Mount::memory(2048, "rw") else { return };
+    let mut cluster = Cluster::start_in(permit, roomy.path());
+    let small = [2, 3].map(|node| shrink(&mut cluster, node));
+    writes_end_in_words(&mut cluster, |_| small.iter().for_each(fill_at_once));
+    drop(cluster);
+}
+
+#[test]
+fn a_group_that_needs_a_full_replica_because_another_has_died_takes_deletes() {
+    let permit = gate::half();
+    let Some(roomy) = Mount::memory(2048, "rw") else { return };
+    let mut cluster = Cluster::start_in(permit, roomy.path());
+    let small = shrink(&mut cluster, 3);
+    fill_at_once(&small);
+    eventually("it has noticed", || cluster.log_of(3).contains("almost full"));
+    writes_end_in_words(&mut cluster, |cluster| cluster.kill(2));
+    cluster.revive(2);
+    let mut client = cluster.client(1);
     eventually("writes are taken", || client.line("SET k v").is_ok());
     drop(cluster);
 }

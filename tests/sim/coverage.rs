@@ -77,6 +77,7 @@ kinds! {
     Silenced = "leaders that fell silent one after the other",
     LateWords = "leaders heard late, by nodes that had just started",
     LeaseEdges = "leaders cut off and read from until their leases end",
+    FullMajorities = "groups that had to commit with full disks",
     Marooned = "leaders left with a minority, and brought reads",
     LinksBroken = "links broken between two nodes alone",
     ClocksSet = "clocks set right that had been wrong from the start",

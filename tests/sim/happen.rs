@@ -213,6 +213,8 @@ impl World {
             Parcel::Snapshot(from, frame, _) => process.push_frame(from, frame),
             Parcel::Pulse(from, pulse) => {
                 let mono = node.clock.mono(now);
+                // No disk that a pulse tells of is just low.
+                node.warden.watch.heard_scant(from, pulse.disk_low);
                 if node.warden.watch.heard(from, &pulse, mono) {
                     node.clocks.heard(from, pulse.clock, mono);
                 }

@@ -1,4 +1,4 @@
-//! Plots: what goes wrong in an order that chance alone hardly ever finds. One seed in four has one; each is about
+//! Plots: what goes wrong in an order that chance alone hardly ever finds. One seed in three has one; each is about
 //! one group, mostly of three nodes, and little else goes wrong in it.
 //!
 //! ```text
@@ -11,6 +11,9 @@
 //!  Clocks set  all clocks are wrong alike, and are set right one after the other
 //!  Minority    n1 leads on though it is cut off, of five together with a follower, while the others write; only
 //!              the reads that are passed on to it get through
+//!  Full disks  two or three disks are full all at once, or one is and another node is cut off: what was on its
+//!              way is committed all the same
+//!  Jobs move   workers wait while buckets move, and no change of leader sends them away
 //! ```
 
 use super::cluster::{Chance, Death};
@@ -18,8 +21,8 @@ use super::coverage::Kind;
 use super::swarm::GROUPS;
 use super::world::{Happening, Parcel, World};
 use eraft::actors::group::event::Event;
-use eraft::ids::{GroupId, NodeId, Term};
-use eraft::raft::Role;
+use eraft::ids::{GroupId, Index, NodeId, Term};
+use eraft::raft::{Role, Status};
 
 /// One seed in so many has a certain plot.
 const ONE_IN: u64 = 24;
@@ -43,6 +46,10 @@ pub(crate) enum Plot {
     ClocksSet,
     /// A leader of the past is brought reads with witnesses: too few, or of a later term.
     Minority,
+    /// Every majority has a replica that takes only little.
+    FullDisks,
+    /// Queues go from group to group.
+    JobsMove,
 }
 
 impl Plot {
@@ -55,6 +62,8 @@ impl Plot {
             4 => Some(Self::OneLink),
             7 => Some(Self::Minority),
             10 => Some(Self::ClocksSet),
+            12 => Some(Self::FullDisks),
+            21 => Some(Self::JobsMove),
             _ => None,
         }
     }
@@ -87,6 +96,12 @@ pub(crate) enum Act {
     LeadsOn(NodeId, Term),
     /// Somebody sets a node's clock right.
     SetClock(NodeId, i64),
+    /// Disks are full.
+    Fill,
+    /// What the leader has by now will be committed.
+    Commit,
+    /// It is.
+    Committed(Index),
 }
 
 /// How far the plot has come.
@@ -100,6 +115,8 @@ pub(crate) struct Plotter {
     is_armed: bool,
     /// It is cut off until then, or the minority is.
     cut_until: u64,
+    /// Whose disks are full.
+    pub(crate) full: Vec<NodeId>,
 }
 
 impl Plotter {
@@ -127,6 +144,10 @@ impl World {
         if self.swarm.plot == Some(Plot::OneLink) {
             let after = self.faults.between(600_000, 1_200_000);
             self.plan(after, Happening::Plot(Act::Break));
+        }
+        if self.swarm.plot == Some(Plot::FullDisks) {
+            let after = self.faults.between(600_000, 1_200_000);
+            self.plan(after, Happening::Plot(Act::Fill));
         }
         if self.swarm.plot == Some(Plot::ClocksSet) {
             let far = self.faults.between(70_000, 7_200_000).cast_signed();
@@ -182,7 +203,11 @@ impl World {
                 let after = self.faults.between(100_000, 400_000);
                 self.plan(after, Happening::Plot(Act::Maroon(id)));
             }
-            Plot::LeaseEdge | Plot::OneLink | Plot::ClocksSet => {}
+            Plot::LeaseEdge
+            | Plot::OneLink
+            | Plot::ClocksSet
+            | Plot::FullDisks
+            | Plot::JobsMove => {}
         }
     }
 
@@ -223,12 +248,7 @@ impl World {
             Act::Read(_) => {}
             Act::Break => self.break_link(),
             Act::LeadOn => {
-                let status =
-                    self.swarm.shape.nodes.iter().filter_map(|id| self.node(*id).status(GROUP));
-                let leader =
-                    status.filter(|one| one.role == Role::Leader).max_by_key(|one| one.term);
-                let leader =
-                    leader.expect("two of three hear each other, and have had time enough");
+                let leader = self.newest_leader();
                 let after = self.faults.between(300_000, 1_200_000);
                 self.plan(after, Happening::Plot(Act::LeadsOn(leader.id, leader.term)));
             }
@@ -245,7 +265,35 @@ impl World {
                 self.note(|| format!("the clock of {id} is set right"), &[16, id.0 as u8]);
                 self.node_mut(id).clock.jump(millis);
             }
+            Act::Fill => self.fill_disks(),
+            Act::Commit => {
+                let last = self.newest_leader().last;
+                self.plan(700_000, Happening::Plot(Act::Committed(last)));
+            }
+            Act::Committed(index) => {
+                self.coverage.count(Kind::FullMajorities);
+                let leader = self.newest_leader();
+                assert!(leader.commit >= index, "full disks hold up entry {index}: {leader:?}");
+            }
         }
+    }
+
+    fn newest_leader(&self) -> Status {
+        let statuses = self.nodes.iter().filter_map(|node| node.status(GROUP));
+        let leader = statuses.filter(|one| one.role == Role::Leader).max_by_key(|one| one.term);
+        leader.expect("two of three hear each other, and have had time enough")
+    }
+
+    fn fill_disks(&mut self) {
+        let mut nodes = self.swarm.shape.nodes.clone();
+        self.faults.shuffle(&mut nodes);
+        let (full, others) = nodes.split_at(self.faults.between(1, 4) as usize);
+        self.note(|| format!("the disks of {full:?} are full"), &[18, full.len() as u8]);
+        self.plotter.full = full.to_vec();
+        if let [away, _] = others {
+            self.cut_off(*away, LONG, [true, true]);
+        }
+        self.plan(2_200_000, Happening::Plot(Act::Commit));
     }
 
     fn maroon(&mut self, leader: NodeId) {

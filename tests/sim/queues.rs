@@ -10,6 +10,7 @@
 use super::clock::Clock;
 use super::cluster::{Chance, hash_tag};
 use super::coverage::Kind;
+use super::plots::Plot;
 use super::properties::{Held, Violation};
 use super::swarm::GROUPS;
 use super::world::{Happening, Parcel, World};
@@ -106,7 +107,8 @@ impl Client {
 impl Queues {
     pub(crate) fn new(seed: u64) -> Self {
         let mut clients = Vec::new();
-        for home in GROUPS.into_iter().filter(|_| seed % SEEDS.0 == SEEDS.1) {
+        let has_any = seed % SEEDS.0 == SEEDS.1 || Plot::of(seed) == Some(Plot::JobsMove);
+        for home in GROUPS.into_iter().filter(|_| has_any) {
             for step in [Step::Push].into_iter().chain([Step::Pop; WORKERS]) {
                 let (target, job) = (NodeId(1), Bytes::new());
                 clients.push(Client {

@@ -225,7 +225,8 @@ impl Swarm {
         let election_ticks = chance.pick(&[6, 8]);
         let lease = (plot == Plot::LeaseEdge).then(|| longest_lease(election_ticks));
         // As nodes are set: without these two, who misses a leader deposes it.
-        let is_usual = matches!(plot, Plot::OneLink | Plot::ClocksSet);
+        let is_usual =
+            matches!(plot, Plot::OneLink | Plot::ClocksSet | Plot::FullDisks | Plot::JobsMove);
         // Its leader has to lead on while it is cut off.
         let is_minority = plot == Plot::Minority;
         let config = Config {
@@ -266,7 +267,7 @@ impl Swarm {
             operator: None,
             ambushes: 0,
             readers: if lease.is_some() || is_minority { GROUPS.len() * nodes as usize } else { 0 },
-            wishes: None,
+            wishes: (plot == Plot::JobsMove).then_some(300_000),
             units: 60,
             thought: 150_000,
             rates: if lease.is_some() { &DRIFTING } else { &WILD },

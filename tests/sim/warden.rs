@@ -3,7 +3,7 @@
 
 use super::coverage::Kind;
 use super::world::{Parcel, World};
-use eraft::actors::group::event::Event;
+use eraft::actors::group::event::{Event, Fullness};
 use eraft::actors::liveness::{DiskWatch, Health, LogPulse, PeerHealth, PeerState, Watch};
 use eraft::ids::{BootId, GroupId, NodeId, Term};
 use eraft::limits;
@@ -15,6 +15,8 @@ use std::sync::Arc;
 
 /// Within how many ticks the elections of a lost node's groups begin.
 const SPREAD_TICKS: u32 = 2;
+/// What a replica on a full disk takes at a time, bytes: less than most entries here.
+const LITTLE_BYTES: usize = 100;
 
 /// A node's warden, in one life of its process.
 #[derive(Debug, Default)]
@@ -40,6 +42,8 @@ impl World {
         if disk.probe {
             process.probe();
         }
+        let is_full = !self.is_calm && self.plotter.full.contains(&id);
+        warden.watch.own_room(is_full, is_full.then_some(LITTLE_BYTES));
         let turn = warden.watch.step(now, &others, disk.slow, disk.stuck);
         let groups: Vec<GroupId> = process.machinery.drivers.keys().copied().collect();
         if let Some(health) = turn.health {
@@ -57,6 +61,9 @@ impl World {
                 }
                 let event = Event::Health { health: health.clone(), spread_ticks: SPREAD_TICKS };
                 process.push(*group, event);
+                if is_full {
+                    process.push(*group, Event::Disk(Fullness::Scant));
+                }
             }
             warden.health = health;
         }
@@ -68,7 +75,7 @@ impl World {
             boot: BootId(u64::from(id.0) << 32 | life),
             beat: disk.beat,
             disk_slow: disk.slow,
-            disk_low: false,
+            disk_low: is_full,
             clock: wall,
             table: TableStamp::default(),
             ended: warden.watch.told_ended(),

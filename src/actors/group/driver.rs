@@ -362,7 +362,7 @@ impl Driver {
                 // Declined: its leader is fit to lead on.
                 continue;
             }
-            self.neighbours.admit(&mut self.raft, self.kind, &message);
+            self.neighbours.admit(&mut self.raft, self.kind, self.level, &message);
             match self.raft.step(message) {
                 // It stands for election, in a term of its own.
                 Ok(()) if told.is_some() && self.raft.leader().is_none() => {

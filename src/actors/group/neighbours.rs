@@ -8,15 +8,16 @@
 //! disk is not (the core does, see [`Raft::set_unfit`]); one whose disk is stuck steps down if the others can
 //! go on, as nobody may have everything while clients write. As long as a disk is slow or full, no lead is
 //! brought back to it.
-//!
-//! Full disks also decide whether a group takes writes (`lacks_room`), and what a follower takes (`admit`).
 
-use super::payload::PayloadKind;
+mod room;
+#[cfg(test)]
+mod tests;
+
 use crate::actors::liveness::{Health, PeerHealth, PeerState};
 use crate::ids::{GroupId, NodeId, Term};
 use crate::limits;
+use crate::raft::Raft;
 use crate::raft::quorum::{VoteResult, joint_vote};
-use crate::raft::{Entry, EntryKind, Message, MessageBody, Raft};
 use std::sync::Arc;
 
 /// Ticks before the first candidacy: until then the others should have noticed too, whose ticks come at
@@ -40,6 +41,8 @@ pub(super) struct Neighbours {
     is_behind: bool,
     /// The disk of any peer is nearly full.
     is_any_low: bool,
+    /// What this replica has taken for the sake of its group since its disk is almost full.
+    afforded_bytes: usize,
 }
 
 impl Neighbours {
@@ -53,6 +56,7 @@ impl Neighbours {
             spread_ticks: 1,
             is_behind: false,
             is_any_low: false,
+            afforded_bytes: 0,
         }
     }
 
@@ -63,6 +67,9 @@ impl Neighbours {
         self.is_any_low = self.health.peers.values().any(|peer| peer.disk_low);
         raft.set_unfit(self.unfit());
         raft.set_append_max(self.health.append_max);
+        if self.health.append_max.is_none() {
+            self.afforded_bytes = 0;
+        }
         if self.health.stuck && raft.is_leader() && self.is_needless(raft) {
             raft.step_down();
         }
@@ -122,31 +129,6 @@ impl Neighbours {
     #[must_use]
     pub(super) fn own_disk_is_slow(&self) -> bool {
         self.health.slow
-    }
-
-    /// Whether every majority has a peer whose disk is nearly full. Who is away counts as it was, or the restart of a
-    /// node would have writes refused.
-    #[must_use]
-    pub(super) fn lacks_room(&self, raft: &Raft) -> bool {
-        let has_room = |node| Some(self.health.peers.get(&node).is_none_or(|it| !it.disk_low));
-        self.is_any_low && joint_vote(raft.membership(), has_room) == VoteResult::Lost
-    }
-
-    /// Before a message is stepped. A replica that takes only little takes entries of any size that their leader has
-    /// made for full disks: deletes would wait behind one of them for ever.
-    pub(super) fn admit(&self, raft: &mut Raft, kind: PayloadKind, message: &Message) {
-        if let Some(little @ 1..) = self.health.append_max
-            && let MessageBody::Append { entries, .. } | MessageBody::Relayed { entries, .. } =
-                &message.body
-        {
-            let is_free = |it: &&Entry| {
-                it.index > raft.last_index()
-                    && it.kind == EntryKind::Normal
-                    && kind.is_without_room(&it.data)
-            };
-            let free: usize = entries.iter().filter(is_free).map(Entry::cost).sum();
-            raft.set_append_max(Some(little + free));
-        }
     }
 
     /// Whether a node is taken for dead.
@@ -236,269 +218,5 @@ impl Neighbours {
         let pause = rank.saturating_mul(spread.saturating_add(TURN_TICKS));
         // Of the same turn not all at once.
         pause.saturating_add(FIRST_TICKS + (self.group.0 / 2) % spread)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::ids::{BootId, Index};
-    use crate::raft::{Config, Entry, EntryKind, Message, MessageBody, Restored};
-
-    const LEADER: NodeId = NodeId(1);
-    const OTHER: NodeId = NodeId(3);
-
-    fn health(states: [(NodeId, u64, PeerState); 2]) -> Arc<Health> {
-        let peers = states.map(|(node, boot, state)| {
-            (node, PeerHealth { boot: Some(BootId(boot)), state, ..PeerHealth::default() })
-        });
-        Arc::new(Health { peers: peers.into(), ..Health::default() })
-    }
-
-    fn all_well() -> Arc<Health> {
-        health([(LEADER, 1, PeerState::Well), (OTHER, 1, PeerState::Well)])
-    }
-
-    /// A follower of n1, and what it thinks of the others.
-    fn follower(group: u32) -> (Neighbours, Raft) {
-        let own = NodeId(2);
-        let config = Config { quiet_ticks: Some(9), ..Config::new(own, 5) };
-        let restored = Restored::newborn([LEADER, own, OTHER]);
-        let mut raft = Raft::new(config, restored).expect("it is fine");
-        say(&mut raft, MessageBody::Heartbeat { commit: Index(0), round: 0 });
-        let mut neighbours = Neighbours::new(GroupId(group), own);
-        neighbours.learn(&mut raft, all_well(), 1);
-        (neighbours, raft)
-    }
-
-    fn say(raft: &mut Raft, body: MessageBody) {
-        let message = Message { from: LEADER, to: raft.id(), term: Term(1), body };
-        raft.step(message).expect("the leader may say that");
-    }
-
-    fn good_night(neighbours: &Neighbours, raft: &mut Raft) {
-        while raft.has_ready() {
-            let ready = raft.ready();
-            raft.persisted(ready.number);
-        }
-        say(raft, MessageBody::Quiet { index: Index(0), log_term: Term(0) });
-        neighbours.keep_watch(raft);
-    }
-
-    /// Ticks until it asks for votes.
-    fn candidacy(raft: &mut Raft) -> u32 {
-        (1..200)
-            .find(|_| {
-                raft.tick();
-                let ready = raft.ready();
-                raft.persisted(ready.number);
-                ready.messages.iter().any(|m| matches!(m.body, MessageBody::PreVote { .. }))
-            })
-            .expect("it stands for election")
-    }
-
-    #[test]
-    fn a_follower_sleeps_only_under_a_leader_that_is_well() {
-        let (mut neighbours, mut raft) = follower(0);
-        good_night(&neighbours, &mut raft);
-        assert!(raft.is_quiet());
-        let lost = health([(LEADER, 1, PeerState::Lost), (OTHER, 1, PeerState::Well)]);
-        neighbours.learn(&mut raft, lost, 1);
-        assert!(!raft.is_quiet());
-        good_night(&neighbours, &mut raft);
-        assert!(!raft.is_quiet(), "nobody would notice");
-    }
-
-    #[test]
-    fn followers_of_a_lost_leader_take_turns() {
-        let wait = |group, spread| {
-            let (mut neighbours, mut raft) = follower(group);
-            good_night(&neighbours, &mut raft);
-            let lost = health([(LEADER, 1, PeerState::Lost), (OTHER, 1, PeerState::Well)]);
-            neighbours.learn(&mut raft, lost, spread);
-            candidacy(&mut raft)
-        };
-        assert_eq!(wait(0, 2), FIRST_TICKS);
-        assert_eq!(wait(1, 2), FIRST_TICKS + 2 + TURN_TICKS, "the other one comes first");
-        assert_eq!(wait(6, 5), FIRST_TICKS + 3, "many groups are spread");
-    }
-
-    #[test]
-    fn a_follower_that_was_woken_just_before_its_leader_was_lost_takes_its_turn_too() {
-        let (mut neighbours, mut raft) = follower(0);
-        good_night(&neighbours, &mut raft);
-        raft.wake();
-        let lost = health([(LEADER, 1, PeerState::Lost), (OTHER, 1, PeerState::Well)]);
-        neighbours.learn(&mut raft, lost, 1);
-        for _ in 0..SILENT_TICKS {
-            assert_eq!(raft.leader(), Some(LEADER));
-            raft.tick();
-            neighbours.ticked(&mut raft);
-        }
-        assert_eq!(candidacy(&mut raft), FIRST_TICKS);
-    }
-
-    #[test]
-    fn a_follower_that_is_behind_with_its_entries_comes_last() {
-        let (mut neighbours, mut raft) = follower(0);
-        neighbours.set_behind(&mut raft, true);
-        neighbours.lead_ended(&mut raft, LEADER, Term(1));
-        assert!(candidacy(&mut raft) > FIRST_TICKS + 1 + TURN_TICKS);
-    }
-
-    #[test]
-    fn another_process_of_the_leader_is_a_lost_leader() {
-        let (mut neighbours, mut raft) = follower(0);
-        let again = health([(LEADER, 2, PeerState::Well), (OTHER, 1, PeerState::Well)]);
-        neighbours.learn(&mut raft, again, 1);
-        assert_eq!(candidacy(&mut raft), FIRST_TICKS);
-    }
-
-    #[test]
-    fn a_leader_that_is_heard_is_not_lost_whatever_its_node_does() {
-        let (mut neighbours, mut raft) = follower(0);
-        let lost = health([(LEADER, 1, PeerState::Lost), (OTHER, 1, PeerState::Well)]);
-        neighbours.learn(&mut raft, lost, 1);
-        assert_eq!(raft.leader(), Some(LEADER));
-        assert!(candidacy(&mut raft) >= limits::ELECTION_TICKS);
-    }
-
-    /// A leader of a group of three, everybody well, that has nothing left to do.
-    fn leader() -> (Neighbours, Raft) {
-        let own = NodeId(2);
-        let config = Config { quiet_ticks: Some(9), ..Config::new(own, 5) };
-        let restored = Restored::newborn([LEADER, own, OTHER]);
-        let mut raft = Raft::new(config, restored).expect("it is fine");
-        let mut neighbours = Neighbours::new(GroupId(0), own);
-        neighbours.learn(&mut raft, all_well(), 1);
-        raft.campaign();
-        work(&mut raft);
-        assert!(raft.is_leader());
-        (neighbours, raft)
-    }
-
-    /// The disk and the others do all that is asked of them.
-    fn work(raft: &mut Raft) -> Vec<Message> {
-        let mut sent = Vec::new();
-        while raft.has_ready() {
-            let mut ready = raft.ready();
-            raft.persisted(ready.number);
-            if let Some(last) = ready.committed.last() {
-                raft.applied(last.index);
-            }
-            ready.messages.append(&mut ready.after_persist);
-            for message in ready.messages {
-                let body = match &message.body {
-                    MessageBody::PreVote { .. } => MessageBody::PreVoteResponse { granted: true },
-                    MessageBody::Vote { .. } => MessageBody::VoteResponse { granted: true },
-                    MessageBody::Append { prev_index, entries, .. } => {
-                        let index = Index(prev_index.0 + entries.len() as u64);
-                        MessageBody::AppendResponse { index, reject: None }
-                    }
-                    _ => {
-                        sent.push(message);
-                        continue;
-                    }
-                };
-                let answer = Message { from: message.to, to: raft.id(), term: message.term, body };
-                raft.step(answer).expect("others may say that");
-            }
-        }
-        sent
-    }
-
-    fn hands_over(sent: &[Message]) -> Vec<NodeId> {
-        let offers = sent.iter().filter(|message| message.body == MessageBody::TimeoutNow);
-        offers.map(|message| message.to).collect()
-    }
-
-    #[test]
-    fn a_leader_whose_disk_is_slow_hands_over_to_one_whose_disk_is_not() {
-        let (mut neighbours, mut raft) = leader();
-        let mut health = Health { slow: true, ..(*all_well()).clone() };
-        health.peers.get_mut(&LEADER).expect("known").disk_slow = true;
-        neighbours.learn(&mut raft, Arc::new(health.clone()), 1);
-        assert_eq!(hands_over(&work(&mut raft)), [OTHER]);
-        // Nobody is better: then it goes on.
-        let (mut neighbours, mut raft) = leader();
-        health.peers.get_mut(&OTHER).expect("known").disk_slow = true;
-        neighbours.learn(&mut raft, Arc::new(health), 1);
-        assert_eq!(hands_over(&work(&mut raft)), []);
-        assert!(raft.is_leader());
-    }
-
-    #[test]
-    fn a_leader_whose_disk_is_nearly_full_hands_over_to_one_with_room() {
-        let (mut neighbours, mut raft) = leader();
-        let mut health = Health { low: true, ..(*all_well()).clone() };
-        health.peers.get_mut(&LEADER).expect("known").disk_low = true;
-        neighbours.learn(&mut raft, Arc::new(health.clone()), 1);
-        assert_eq!(hands_over(&work(&mut raft)), [OTHER]);
-        // All are full: then it goes on, and takes deletes.
-        let (mut neighbours, mut raft) = leader();
-        health.peers.get_mut(&OTHER).expect("known").disk_low = true;
-        neighbours.learn(&mut raft, Arc::new(health), 1);
-        assert_eq!(hands_over(&work(&mut raft)), []);
-        assert!(raft.is_leader());
-    }
-
-    #[test]
-    fn a_follower_without_room_takes_no_entries_until_there_is_some() {
-        let (mut neighbours, mut raft) = follower(0);
-        let append = MessageBody::Append {
-            prev_index: Index(0),
-            prev_term: Term(0),
-            commit: Index(0),
-            entries: vec![Entry {
-                index: Index(1),
-                term: Term(1),
-                kind: EntryKind::Normal,
-                data: vec![7; 100].into(),
-            }],
-        };
-        let mut last = |append_max| {
-            let health = Health { low: true, append_max, ..(*all_well()).clone() };
-            neighbours.learn(&mut raft, Arc::new(health), 1);
-            say(&mut raft, append.clone());
-            (raft.last_index(), raft.leader())
-        };
-        assert_eq!(last(Some(0)), (Index(0), Some(LEADER)));
-        assert_eq!(last(Some(100)), (Index(0), Some(LEADER)), "a little more than that");
-        assert_eq!(last(Some(200)), (Index(1), Some(LEADER)), "small ones, such as deletes");
-    }
-
-    #[test]
-    fn a_leader_whose_disk_is_stuck_steps_down() {
-        let (mut neighbours, mut raft) = leader();
-        let stuck = Health { slow: true, stuck: true, ..(*all_well()).clone() };
-        neighbours.learn(&mut raft, Arc::new(stuck), 1);
-        assert!(!raft.is_leader());
-    }
-
-    #[test]
-    fn a_leader_stays_while_all_disks_stall() {
-        use PeerState::{Lost, Well};
-        let stays = |[one, other]: [PeerState; 2], stuck_long| {
-            let (mut neighbours, mut raft) = leader();
-            let peers = health([(LEADER, 1, one), (OTHER, 1, other)]);
-            let mut health = Health { slow: true, stuck: true, stuck_long, ..(*peers).clone() };
-            health.peers.values_mut().for_each(|peer| peer.disk_slow = true);
-            neighbours.learn(&mut raft, Arc::new(health), 1);
-            raft.is_leader()
-        };
-        assert!(stays([Well, Well], false) && stays([Lost, Lost], true));
-        assert!(!stays([Well, Well], true), "the others are slow, but they sync");
-        assert!(!stays([Well, Lost], true), "they may reach each other");
-    }
-
-    #[test]
-    fn an_ended_lead_wakes_those_who_slept_under_it() {
-        let (neighbours, mut raft) = follower(0);
-        good_night(&neighbours, &mut raft);
-        neighbours.lead_ended(&mut raft, OTHER, Term(1));
-        neighbours.lead_ended(&mut raft, LEADER, Term(0));
-        assert!(raft.is_quiet(), "that was another, or an older lead");
-        neighbours.lead_ended(&mut raft, LEADER, Term(1));
-        assert_eq!(candidacy(&mut raft), FIRST_TICKS);
     }
 }

@@ -32,6 +32,8 @@ pub struct PeerHealth {
     pub disk_slow: bool,
     /// It says that its disk is nearly full.
     pub disk_low: bool,
+    /// So much so that it has room for deletes alone.
+    pub disk_scant: bool,
 }
 
 /// Whether another node lives.

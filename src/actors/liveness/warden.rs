@@ -6,7 +6,7 @@
 use super::disk::DiskWatch;
 use super::watch::{Ended, WatchTurn};
 use crate::actors::beat;
-use crate::actors::group::event::Event;
+use crate::actors::group::event::{Event, Fullness};
 use crate::actors::metrics::{self, LivenessMetrics};
 use crate::actors::shared::Shared;
 use crate::actors::supervision::{Restarts, guarded};
@@ -14,7 +14,7 @@ use crate::actors::tallies::Counter;
 use crate::actors::threads::LogHandle;
 use crate::ids::{BootId, GroupId, NodeId};
 use crate::limits;
-use crate::net::message::{Pulse, RaftFrame};
+use crate::net::message::{PeerMessage, Pulse, RaftFrame, SCANT_PROTOCOL};
 use crate::net::wire::Lane;
 use crate::shard::TableStamp;
 use actix::prelude::*;
@@ -99,12 +99,13 @@ impl Warden {
             let _ = shared.try_send(group, Event::Alarm);
         }
         if self.ticks.is_multiple_of(limits::PULSE_TICKS) {
+            let fullness = shared.disk.fullness();
             let pulse = Pulse {
                 boot: self.seed.boot,
                 beat: disk.beat,
                 // A node that stops is no place for leads either, and this is what says so to all versions.
                 disk_slow: disk.slow || shared.closing.stopping.load(Relaxed),
-                disk_low: shared.disk.low.load(Relaxed),
+                disk_low: fullness.is_low(),
                 clock: shared.wall(),
                 table: shared.routing().map_or(TableStamp::default(), |r| r.table().stamp()),
                 ended,
@@ -115,6 +116,10 @@ impl Warden {
                 // Lost: the next one says the same.
                 let _ = shared.peers.send(peer, Lane::Raft, &frame);
                 shared.peers.show_life(peer, || [frame.clone()]);
+                if fullness.is_low() && shared.peers.speaks(peer, SCANT_PROTOCOL) {
+                    let scant = PeerMessage::Scant(fullness == Fullness::Scant);
+                    let _ = shared.peers.send(peer, Lane::Control, &scant);
+                }
             }
         }
         if self.ticks.is_multiple_of(limits::METRICS_TICKS) {

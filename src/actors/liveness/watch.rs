@@ -79,6 +79,7 @@ impl Watch {
         let is_current = is_new || pulse.beat >= beat.newest;
         if is_current {
             (health.disk_slow, health.disk_low) = (pulse.disk_slow, pulse.disk_low);
+            health.disk_scant &= pulse.disk_low;
         }
         if is_new || pulse.beat > beat.newest {
             (beat.newest, beat.grew_at) = (pulse.beat, now);
@@ -88,6 +89,13 @@ impl Watch {
         self.ended.extend(news.map(|&(group, term)| Ended { group, leader: from, term }));
         beat.ended.clone_from(&pulse.ended);
         is_current
+    }
+
+    /// A peer has said whether it has room for deletes alone. That counts while its pulse tells of a full disk.
+    pub fn heard_scant(&mut self, from: NodeId, is_scant: bool) {
+        if let Some(health) = self.health.peers.get_mut(&from) {
+            health.disk_scant = is_scant && health.disk_low;
+        }
     }
 
     /// Whether this node's own disk is nearly full, and how much its replicas take from a leader at a

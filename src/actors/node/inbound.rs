@@ -135,7 +135,9 @@ impl NodeInbound {
             | PeerMessage::Tell(..)
             | PeerMessage::Ports(..)
             | PeerMessage::Burdened(_)
+            | PeerMessage::Scant(_)
                 if !counts => {}
+            PeerMessage::Scant(is_scant) => self.shared.watch().heard_scant(from, is_scant),
             PeerMessage::Enlist(info) => {
                 if self.shared.peers.links.disk(from) == Some(info.incarnation) {
                     self.tell_poller(PollerMessage::Enlisted(from, info));

@@ -16,7 +16,8 @@ pub use admin::{
 };
 pub use peer::{
     AGES_PROTOCOL, BURDEN_PROTOCOL, Claim, DETOURS_PROTOCOL, GroupMessages, Identity,
-    LEADS_PROTOCOL, PeerMessage, Pulse, RaftFrame, SnapshotFrame, WITNESS_PROTOCOL, Witness,
+    LEADS_PROTOCOL, PeerMessage, Pulse, RaftFrame, SCANT_PROTOCOL, SnapshotFrame, WITNESS_PROTOCOL,
+    Witness,
 };
 pub use ports::{Bulletin, Date, Dated, PortMessage};
 pub use pubsub::{PUBSUB_PROTOCOL, Tally};

@@ -65,6 +65,8 @@ pub const LEADS_PROTOCOL: u16 = 20;
 pub const BURDEN_PROTOCOL: u16 = 27;
 /// The first protocol with [`PeerMessage::Witnessed`].
 pub const WITNESS_PROTOCOL: u16 = 30;
+/// The first protocol with [`PeerMessage::Scant`].
+pub const SCANT_PROTOCOL: u16 = 32;
 
 /// Control lane: requests and their answers. Any of them may be lost.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -152,6 +154,9 @@ pub enum PeerMessage {
     /// `Forward`, with what the sender's replicas have said after all these units had come. Only to those who speak
     /// [`WITNESS_PROTOCOL`].
     Witnessed(Vec<Unit>, BTreeMap<GroupId, Witness>),
+    /// With each pulse of a node whose disk is nearly full: whether it has room for deletes alone. Only to those who
+    /// speak [`SCANT_PROTOCOL`].
+    Scant(bool),
 }
 
 /// A replica has voted in no later term: see [`crate::raft::Raft::witness`].

@@ -33,7 +33,11 @@ impl Driver {
     /// Whether the group's data must not grow. Followers that are full would stop it, and its deletes too.
     #[must_use]
     pub fn lacks_room(&self) -> bool {
-        self.disk.is_low() || self.neighbours.lacks_room(&self.raft)
+        self.fullness().is_low()
+    }
+
+    fn fullness(&self) -> Fullness {
+        self.disk.max(self.neighbours.fullness(&self.raft))
     }
 
     pub(super) fn take(
@@ -44,8 +48,8 @@ impl Driver {
         out: &mut Effects,
     ) {
         let room = limits::GROUP_REQUESTS_MAX.saturating_sub(self.units_under_way());
-        let is_low = self.lacks_room();
-        let tells_scripts = self.level >= NO_ROOM_LEVEL && self.disk < Fullness::Scant;
+        let fullness = self.fullness();
+        let tells_scripts = self.level >= NO_ROOM_LEVEL && fullness < Fullness::Scant;
         for (position, mut unit) in units.into_iter().enumerate() {
             // Its view was confirmed with the first piece: no lead and no quorum are needed.
             if unit.work.goes_on() && speaks(self.kind, &unit.work) {
@@ -82,7 +86,7 @@ impl Driver {
             } else if !unit.work.is_known(self.level) {
                 // Its node has heard of an upgrade before this one. A replica would stop at it, or do half of it.
                 refuse(from, &unit, Refusal::Busy, out);
-            } else if is_low && self.kind.grows(&unit.work, tells_scripts) {
+            } else if fullness.is_low() && self.kind.grows(&unit.work, tells_scripts) {
                 refuse(from, &unit, Refusal::DiskLow, out);
             } else if self.backlog.is_swamped() && piles_up(&unit.work) {
                 refuse(from, &unit, Refusal::Busy, out);

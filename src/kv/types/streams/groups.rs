@@ -26,7 +26,7 @@ const OWNED: u8 = 3;
 const NAMED: u8 = 4;
 
 /// From this feature level on consumers are found by their numbers too.
-pub(super) const NAMED_LEVEL: u32 = 28;
+const NAMED_LEVEL: u32 = 28;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Group {
@@ -193,7 +193,7 @@ impl Stream<'_> {
         Ok(number)
     }
 
-    fn keeps_names(&self) -> bool {
+    pub(super) fn keeps_names(&self) -> bool {
         self.ground.level() >= NAMED_LEVEL
     }
 

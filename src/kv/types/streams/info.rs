@@ -1,7 +1,7 @@
 //! XINFO: what is known of a stream, its groups and their consumers.
 
 use super::super::arguments::{count, integer, is, syntax};
-use super::groups::{Consumer, Group, NAMED_LEVEL};
+use super::groups::{Consumer, Group};
 use super::held::{BLOCK, Span, Stream};
 use super::id::{Id, shown};
 use super::members::group_of;
@@ -33,7 +33,7 @@ pub(super) fn consumers(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let stream = stream_of(entry, ground)?;
     let group = group_of(&stream, &words[2], &words[3])?;
     let now = ground.time().0;
-    let owned = (ground.level() >= NAMED_LEVEL).then(|| stream.count_owned(group)).transpose()?;
+    let owned = stream.keeps_names().then(|| stream.count_owned(group)).transpose()?;
     let show = |(name, consumer): (Bytes, Consumer)| {
         let pending = match &owned {
             Some(owned) => owned.get(&consumer.number).copied().unwrap_or(0),

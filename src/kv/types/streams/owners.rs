@@ -1,9 +1,9 @@
 //! Which consumers have pending entries, and what they are called.
 //!
-//! Programs that draw a name at each start leave thousands of consumers behind. From [`NAMED_LEVEL`] on those are
+//! Programs that draw a name at each start leave thousands of consumers behind. From feature level 28 on those are
 //! read only for the name of a consumer that was made below it.
 
-use super::groups::{Group, NAMED_LEVEL};
+use super::groups::Group;
 use super::held::Stream;
 use crate::kv::answer::Fault;
 use bytes::Bytes;
@@ -40,7 +40,7 @@ impl Names {
 /// Those who have any, by name, and how many.
 pub(super) fn owners(stream: &Stream<'_>, group: Group) -> Result<Vec<(Bytes, u64)>, Fault> {
     let mut owners = Vec::new();
-    if stream.ground.level() < NAMED_LEVEL {
+    if !stream.keeps_names() {
         for (name, consumer) in stream.consumers(group)? {
             let has = stream.count_pending(group, Some(consumer.number))?;
             owners.extend((has > 0).then_some((name, has)));
