@@ -84,9 +84,13 @@ impl Counts {
 
 impl HistogramFn for Counts {
     fn record(&self, value: f64) {
+        self.record_many(value, 1);
+    }
+
+    fn record_many(&self, value: f64, times: usize) {
         let place = self.ends.partition_point(|end| *end < value);
-        self.buckets[place].fetch_add(1, Ordering::Relaxed);
-        let add = |sum| Some((f64::from_bits(sum) + value).to_bits());
+        self.buckets[place].fetch_add(times as u64, Ordering::Relaxed);
+        let add = |sum| Some((f64::from_bits(sum) + value * times as f64).to_bits());
         let _ = self.sum.fetch_update(Ordering::Relaxed, Ordering::Relaxed, add);
     }
 }

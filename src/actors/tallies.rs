@@ -6,6 +6,7 @@ use crate::kv::spec::Spec;
 use crate::kv::{End, Reply};
 use ::metrics::Histogram;
 use bytes::Bytes;
+use smallvec::SmallVec;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::fmt::Write;
@@ -184,10 +185,13 @@ fn name_of(command: Option<Resolved>) -> &'static str {
     command.map_or("unknown", |found| found.command.name)
 }
 
+fn row_of(command: Option<Resolved>) -> *const Spec {
+    command.map_or(std::ptr::null(), |found| std::ptr::from_ref(found.spec()))
+}
+
 fn with_tally(command: Option<Resolved>, work: impl FnOnce(&Histogram, &Tally)) {
     KNOWN.with_borrow_mut(|known| {
-        let row = command.map_or(std::ptr::null(), |found| std::ptr::from_ref(found.spec()));
-        let (histogram, tally) = known.entry(row).or_insert_with(|| {
+        let (histogram, tally) = known.entry(row_of(command)).or_insert_with(|| {
             let listed = |found: Resolved| {
                 locked(&ALL).entry(found.full_name()).or_insert_with(Tally::with_buckets).clone()
             };
@@ -197,23 +201,48 @@ fn with_tally(command: Option<Resolved>, work: impl FnOnce(&Histogram, &Tally)) 
     });
 }
 
-/// A command took so long.
-pub(super) fn count(command: Option<Resolved>, took: Duration, end: End, tracks_latency: bool) {
-    if end != End::Done {
-        metrics::command_failed(name_of(command));
+/// Commands that were answered together. They count when it is dropped, each kind at once: all threads share a
+/// command's numbers.
+pub(super) struct Answered {
+    took: Duration,
+    tracks_latency: bool,
+    kinds: SmallVec<[(Option<Resolved>, End, u64); 1]>,
+}
+
+impl Answered {
+    pub(super) fn after(took: Duration, tracks_latency: bool) -> Self {
+        Self { took, tracks_latency, kinds: SmallVec::new() }
     }
-    with_tally(command, |histogram, tally| {
-        histogram.record(took.as_secs_f64());
-        tally.count(end, 1);
-        if end == End::Rejected {
-            return;
+
+    pub(super) fn add(&mut self, command: Option<Resolved>, end: End) {
+        if end != End::Done {
+            metrics::command_failed(name_of(command));
         }
-        let micros = took.as_micros() as u64;
-        tally.micros.fetch_add(micros, Relaxed);
-        if tracks_latency {
-            tally.buckets[bucket_of(micros)].fetch_add(1, Relaxed);
+        let kind = (row_of(command), end);
+        match self.kinds.iter_mut().find(|(command, end, _)| (row_of(*command), *end) == kind) {
+            Some((.., times)) => *times += 1,
+            None => self.kinds.push((command, end, 1)),
         }
-    });
+    }
+}
+
+impl Drop for Answered {
+    fn drop(&mut self) {
+        let micros = self.took.as_micros() as u64;
+        for &(command, end, times) in &self.kinds {
+            with_tally(command, |histogram, tally| {
+                histogram.record_many(self.took, times as usize);
+                tally.count(end, times);
+                if end == End::Rejected {
+                    return;
+                }
+                tally.micros.fetch_add(micros * times, Relaxed);
+                if self.tracks_latency {
+                    tally.buckets[bucket_of(micros)].fetch_add(times, Relaxed);
+                }
+            });
+        }
+    }
 }
 
 /// Scripts asked for a command. Its time is theirs.
@@ -329,7 +358,8 @@ mod tests {
     #[test]
     fn each_command_has_its_lines() {
         for (micros, end) in [(10, End::Done), (1_000, End::Failed), (5, End::Rejected)] {
-            count(Resolved::by_full_name(b"client|id"), Duration::from_micros(micros), end, true);
+            Answered::after(Duration::from_micros(micros), true)
+                .add(Resolved::by_full_name(b"client|id"), end);
         }
         let mut out = String::new();
         lines(&mut out);

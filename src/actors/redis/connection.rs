@@ -24,6 +24,7 @@ use super::values::ValueSize;
 use crate::actors::doors::Guest;
 use crate::actors::rounds::Round;
 use crate::actors::shared::Shared;
+use crate::actors::uses::Touched;
 use crate::ids::GroupId;
 use crate::kv::parse::Resolved;
 use crate::kv::spec::{Name, flag};
@@ -164,6 +165,8 @@ pub(super) struct Connection {
     served_by: Few<GroupId>,
     /// CLIENT NO-TOUCH.
     no_touch: bool,
+    /// The keys of the turn that is being answered.
+    touched: Touched,
     /// REPLCONF has asked that SYNC brings no keys.
     wants_functions: bool,
     /// The command before asked for the debugger of scripts.
@@ -193,6 +196,7 @@ impl Connection {
             readonly: false,
             served_by: Few::new(),
             no_touch: false,
+            touched: Touched::default(),
             wants_functions: false,
             wants_debugger: false,
             transaction: Transaction::default(),
@@ -356,6 +360,7 @@ impl Connection {
 
 impl Drop for Connection {
     fn drop(&mut self) {
+        self.settle_uses();
         self.stop_listening();
     }
 }

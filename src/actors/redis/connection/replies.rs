@@ -7,7 +7,7 @@ use crate::actors::redis::sentinel;
 use crate::actors::redis::slowlog::{self, Slow};
 use crate::actors::redis::turn::Turn;
 use crate::actors::redis::values::value_bytes;
-use crate::actors::tallies;
+use crate::actors::tallies::{self, Answered};
 use crate::kv::acl::Denial;
 use crate::kv::parse::{Parsed, Resolved, parse, resolve};
 use crate::kv::spec::{Name, flag};
@@ -41,6 +41,7 @@ impl Connection {
         let took = batch.start - began;
         self.note_slow(&batch.pending, took);
         self.track_again(&batch.pending);
+        let mut answered = Answered::after(took, self.caller.login.policy.tuning.tracks_latency);
         let mut largest = 0;
         let mut long = std::mem::take(&mut batch.long).into_iter().peekable();
         let is_alone = batch.pending.len() == 1;
@@ -67,7 +68,7 @@ impl Connection {
                 if pending.is(Name::MGet) && pending.is_shown {
                     Box::pin(self.tell_values(&arguments[1..], database, pending.version, output))
                         .await?;
-                    self.count(&pending, took, End::Done);
+                    self.count(&pending, &mut answered, End::Done);
                     continue;
                 }
                 if pending.only_reads() && !is_alone {
@@ -85,8 +86,8 @@ impl Connection {
                 Reply::Error(_) if words.is_none() => End::Failed,
                 _ => End::Done,
             };
-            self.count(&pending, took, end);
-            self.count_within(&pending, took, &reply);
+            self.count(&pending, &mut answered, end);
+            self.count_within(&pending, &mut answered, &reply);
             if let Some(words) = words {
                 if pending.is_shown {
                     Box::pin(self.tell_at_length(&words, pending.version, output)).await?;
@@ -106,6 +107,8 @@ impl Connection {
                 output.reply(reply, pending.version).await?;
             }
         }
+        drop(answered);
+        self.settle_uses();
         if asked {
             let sizes = &self.caller.port.registry.sizes;
             sizes.seen(largest);
@@ -176,29 +179,35 @@ impl Connection {
     }
 
     /// What was queued counts when it is carried out.
-    fn count(&self, pending: &Pending, took: Duration, end: End) {
+    fn count(&mut self, pending: &Pending, answered: &mut Answered, end: End) {
         if !pending.is_queued || end != End::Done {
-            self.count_one(pending.database, pending.found, &pending.request.arguments, took, end);
+            self.count_one(
+                pending.database,
+                pending.found,
+                &pending.request.arguments,
+                answered,
+                end,
+            );
         }
     }
 
-    fn count_within(&self, pending: &Pending, took: Duration, reply: &Reply) {
+    fn count_within(&mut self, pending: &Pending, answered: &mut Answered, reply: &Reply) {
         let Reply::Array(replies) = reply else { return };
         for (it, reply) in pending.within.queued.iter().zip(replies) {
             let end = if matches!(reply, Reply::Error(_)) { End::Failed } else { End::Done };
-            self.count_one(it.database, Some(it.found), &it.words, took, end);
+            self.count_one(it.database, Some(it.found), &it.words, answered, end);
         }
     }
 
     fn count_one(
-        &self,
+        &mut self,
         database: u8,
         found: Option<Resolved>,
         words: &[Bytes],
-        took: Duration,
+        answered: &mut Answered,
         end: End,
     ) {
-        tallies::count(found, took, end, self.caller.login.policy.tuning.tracks_latency);
+        answered.add(found, end);
         if let Some(found) = found.filter(|_| end != End::Rejected) {
             self.touch(database, found, words);
         }

@@ -14,7 +14,7 @@ const USE_LEVEL: u32 = 8;
 
 impl Connection {
     /// A command was carried out.
-    pub(super) fn touch(&self, database: u8, found: Resolved, words: &[Bytes]) {
+    pub(super) fn touch(&mut self, database: u8, found: Resolved, words: &[Bytes]) {
         use Name::{
             Exists, ExpireTime, Memory, Object, PExpireTime, PTtl, Touch, Ttl, Type, Watch,
         };
@@ -27,14 +27,19 @@ impl Connection {
         };
         if is_use {
             found.spec().keys_of(words).for_each(|key| match database {
-                0 => self.shared.uses.touch(key),
-                _ => self.shared.uses.touch(&stored(database, key)),
+                0 => self.shared.uses.touch(key, &mut self.touched),
+                _ => self.shared.uses.touch(&stored(database, key), &mut self.touched),
             });
         }
     }
 
+    pub(super) fn settle_uses(&mut self) {
+        self.shared.uses.settle(&mut self.touched);
+    }
+
     /// A group knows whether a key is there, but not its use: where it has said so, the nodes are asked.
-    pub(super) async fn tell_uses(&self, pending: &Pending, reply: &mut Reply) {
+    pub(super) async fn tell_uses(&mut self, pending: &Pending, reply: &mut Reply) {
+        self.settle_uses();
         match (pending.found, reply) {
             (_, Reply::Array(replies)) => {
                 for (it, reply) in pending.within.queued.iter().zip(replies) {
