@@ -98,6 +98,8 @@ pub const CONNECTIONS_MAX: usize = 10_000;
 pub const PIPELINE_COMMANDS_MAX: usize = 1024;
 /// Bytes of one pipeline taken as one batch, unless a single command is larger.
 pub const PIPELINE_BYTES_MAX: usize = 1024 * 1024;
+/// Bytes of such batches on a node; further ones have what one read of their socket brings.
+pub const PIPELINES_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// Arguments of one command.
 pub const ARGUMENTS_MAX: usize = i32::MAX as usize;
 /// An inline command or a protocol header line, bytes (as in Redis).

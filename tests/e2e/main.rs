@@ -24,6 +24,7 @@ mod mount;
 mod newcomer;
 mod nodes;
 mod outside;
+mod pipelines;
 mod port;
 mod process;
 mod reply;

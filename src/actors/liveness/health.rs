@@ -63,6 +63,12 @@ impl Health {
         !self.slow && !self.low
     }
 
+    /// Whether no node that lives has a disk that is nearly full.
+    #[must_use]
+    pub fn have_all_room(&self) -> bool {
+        !self.low && self.peers.values().all(|peer| !peer.disk_low || peer.state != PeerState::Well)
+    }
+
     /// Whether a peer was heard lately.
     #[must_use]
     pub fn is_well(&self, peer: NodeId) -> bool {

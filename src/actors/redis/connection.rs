@@ -9,6 +9,7 @@ mod keys;
 mod listening;
 mod long;
 mod replies;
+mod taking;
 mod touching;
 mod tracking;
 mod transactions;
@@ -17,6 +18,7 @@ mod waits;
 use super::caller::Caller;
 use super::held::Held;
 use super::output::Output;
+use super::registry::Registry;
 use super::silence::Silence;
 use super::transaction::{Executed, Transaction};
 use super::turn::{Few, Turn};
@@ -29,22 +31,14 @@ use crate::ids::GroupId;
 use crate::kv::parse::Resolved;
 use crate::kv::spec::{Name, flag};
 use crate::kv::{ReplyError, Words};
-use crate::limits;
 use crate::net::resp::{Decoder, ProtocolError, Request, RespVersion};
 use bytes::{Bytes, BytesMut};
 use listening::Listening;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use taking::{Stride, Taken};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tracking::Tracking;
-
-/// What was found in the read buffer.
-struct Taken {
-    requests: Few<Request>,
-    trouble: Option<ProtocolError>,
-    /// Nothing whole is left in it.
-    starved: bool,
-}
 
 /// What was taken from the client at one time and is being carried out.
 struct Batch {
@@ -122,10 +116,25 @@ struct Inlet {
     /// That which an open transaction takes, and its bytes when it last asked for some.
     queued: Held,
     transaction: Option<usize>,
+    /// That of commands that have taken several reads.
+    pipeline: Held,
+    stride: Stride,
     guest: Guest,
 }
 
 impl Inlet {
+    fn new(registry: &Registry, guest: Guest) -> Self {
+        Self {
+            buffer: BytesMut::new(),
+            held: Held::new(registry.room.clone()),
+            queued: Held::new(registry.queued.clone()),
+            transaction: None,
+            pipeline: Held::new(registry.pipelines.clone()),
+            stride: Stride::default(),
+            guest,
+        }
+    }
+
     /// Gives back the room of all requests that were whole.
     fn answered<S>(&mut self, output: &mut Output<'_, S>) {
         self.held.answered();
@@ -143,6 +152,8 @@ impl Inlet {
             Some(bytes) => self.queued.hold(bytes.saturating_add(request.saturating_mul(2))).await,
             None => self.held.hold(request).await,
         }
+        // Until now it has covered what is left of the pipeline. Nobody ever waits for this room.
+        self.pipeline.answered();
     }
 }
 
@@ -174,6 +185,8 @@ pub(super) struct Connection {
     transaction: Transaction,
     listening: Listening,
     value_size: ValueSize,
+    /// In its last turn.
+    had_large_reply: bool,
     /// The room that the answers of the present turn may take.
     answers: Held,
 }
@@ -202,6 +215,7 @@ impl Connection {
             transaction: Transaction::default(),
             listening,
             value_size,
+            had_large_reply: false,
             answers,
         }
     }
@@ -212,15 +226,13 @@ impl Connection {
         stream: &mut S,
     ) -> std::io::Result<()> {
         let mut decoder = Decoder::new(self.limits());
-        let held = Held::new(self.caller.port.registry.room.clone());
         let mut output =
             Output::new(stream, self.caller.entry.clone(), self.caller.port.registry.clone());
-        let guest = self.caller.router.shared().closing.doors.enter();
-        let queued = Held::new(self.caller.port.registry.queued.clone());
-        let mut inlet = Inlet { buffer: BytesMut::new(), held, queued, transaction: None, guest };
+        let mut inlet = Inlet::new(&self.caller.port.registry, self.shared.closing.doors.enter());
         loop {
             self.caller.entry.holds(decoder.held_bytes().saturating_add(inlet.buffer.len()));
-            let Taken { requests, trouble, starved } = self.take(&mut decoder, &mut inlet.buffer);
+            let Taken { requests, trouble, starved, .. } =
+                self.take(&mut decoder, &mut inlet, &mut output).await;
             if !requests.is_empty() {
                 // Before, too: its first command may wait for long.
                 self.make_known();
@@ -247,16 +259,18 @@ impl Connection {
                 self.stop_listening();
                 return output.finish(trouble.is_some() || self.lingers).await;
             }
-            if starved {
-                let is_between = inlet.buffer.is_empty() && decoder.held_bytes() == 0;
-                if is_between {
-                    self.keep_watched_groups();
-                }
+            if starved || inlet.pipeline.is_holding() {
                 let wanted = decoder.wanted_bytes().max(inlet.buffer.len());
                 tokio::select! {
                     biased;
                     () = inlet.hold(self.transaction.bytes(), wanted) => {}
                     () = self.caller.entry.killed() => return Ok(()),
+                }
+            }
+            if starved {
+                let is_between = inlet.buffer.is_empty() && decoder.held_bytes() == 0;
+                if is_between {
+                    self.keep_watched_groups();
                 }
                 match self.next(&mut output, &mut inlet, is_between).await? {
                     Next::Read(0) => return Ok(()),
@@ -326,35 +340,6 @@ impl Connection {
             authenticated: self.caller.login.is_in(),
             ..crate::net::resp::Limits::default()
         }
-    }
-
-    /// Cuts the commands that have arrived out of the buffer, up to one turn's worth.
-    fn take(&self, decoder: &mut Decoder, buffer: &mut BytesMut) -> Taken {
-        let mut taken = Taken { requests: Few::new(), trouble: None, starved: false };
-        let mut bytes = 0;
-        while taken.requests.len() < limits::PIPELINE_COMMANDS_MAX
-            && bytes < limits::PIPELINE_BYTES_MAX
-        {
-            match decoder.decode(buffer) {
-                Ok(Some(request)) => {
-                    bytes += request.arguments.iter().map(Bytes::len).sum::<usize>();
-                    taken.requests.push(request);
-                    // What authentication changes is judged before more is taken.
-                    if !self.caller.login.is_in() {
-                        break;
-                    }
-                }
-                Ok(None) => {
-                    taken.starved = true;
-                    break;
-                }
-                Err(trouble) => {
-                    taken.trouble = Some(trouble);
-                    break;
-                }
-            }
-        }
-        taken
     }
 }
 

@@ -55,14 +55,14 @@ pub(super) async fn catch_up(router: &Router) {
             continue;
         }
         let health = router.shared().health();
-        let living = || health.peers.values().filter(|peer| peer.state == PeerState::Well);
-        let boots = Some(Vec::from_iter(living().map(|peer| peer.boot)));
+        let living = health.peers.values().filter(|peer| peer.state == PeerState::Well);
+        let boots = Some(Vec::from_iter(living.map(|peer| peer.boot)));
         if boots != seen {
             seen = boots;
             spreading.renew();
         }
         // All libraries go into the log of each group.
-        let has_room = !health.low && living().all(|peer| !peer.disk_low);
+        let has_room = health.have_all_room();
         let has_others = || router.routing().is_some_and(|it| it.table().needed_groups().len() > 1);
         if has_room && spreading.question().is_some() && has_others() {
             // After a failure it goes on at the next look.

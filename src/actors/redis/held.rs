@@ -1,7 +1,7 @@
 //! The room for large requests: what connections hold of them, from their headers to their answers, is bounded
 //! for the node as a whole. Who finds no room waits, and the client's bytes stay in its socket. Large answers have
 //! a room of their own, which is taken before they are asked for, as far as can be told then. So have open
-//! transactions, with the requests that come within them.
+//! transactions, with the requests that come within them, and pipelines that are read on, which never wait for it.
 //!
 //! What must always hold:
 //! - room is given to those who wait in turn, for a whole request at once, so far as its headers tell;
@@ -100,29 +100,40 @@ impl Held {
         (self.taken, self.extra) = (None, None);
     }
 
+    /// Whether it has room for so many bytes, or gets it at once.
+    pub(super) fn try_hold(&mut self, bytes: usize) -> bool {
+        let missing = self.missing(bytes);
+        if bytes <= FREE_BYTES || missing == 0 || self.extra.is_some() {
+            return true;
+        }
+        self.room.pieces.clone().try_acquire_many_owned(missing).map(|more| self.add(more)).is_ok()
+    }
+
     /// Waits until a request of so many bytes, as far as is known, may be read on.
     pub(super) async fn hold(&mut self, bytes: usize) {
-        let have = self.taken.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
-        let missing = bytes.div_ceil(PIECE_BYTES).saturating_sub(have);
-        if bytes <= FREE_BYTES || missing == 0 || self.extra.is_some() {
+        if self.try_hold(bytes) {
             return;
         }
-        let missing = u32::try_from(missing).unwrap_or(u32::MAX);
-        let more = match self.room.pieces.clone().try_acquire_many_owned(missing) {
-            Ok(more) => more,
-            Err(_) => {
-                let _waiting = Waiting::new(&self.room);
-                let (pieces, extra) = (self.room.pieces.clone(), self.room.extra.clone());
-                tokio::select! {
-                    biased;
-                    more = pieces.acquire_many_owned(missing) => more.expect("it is never closed"),
-                    extra = extra.acquire_owned() => {
-                        self.extra = Some((extra.expect("it is never closed"), Instant::now()));
-                        return;
-                    }
-                }
+        let room = self.room.clone();
+        let _waiting = Waiting::new(&room);
+        tokio::select! {
+            biased;
+            more = room.pieces.clone().acquire_many_owned(self.missing(bytes)) => {
+                self.add(more.expect("it is never closed"));
             }
-        };
+            extra = room.extra.clone().acquire_owned() => {
+                self.extra = Some((extra.expect("it is never closed"), Instant::now()));
+            }
+        }
+    }
+
+    /// Pieces.
+    fn missing(&self, bytes: usize) -> u32 {
+        let have = self.taken.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
+        u32::try_from(bytes.div_ceil(PIECE_BYTES).saturating_sub(have)).unwrap_or(u32::MAX)
+    }
+
+    fn add(&mut self, more: OwnedSemaphorePermit) {
         match &mut self.taken {
             Some(taken) => taken.merge(more),
             none => *none = Some(more),

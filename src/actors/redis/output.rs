@@ -216,6 +216,15 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
         read.inspect(|bytes| Counter::BytesIn.add(*bytes))
     }
 
+    /// Reads what has arrived by now; whether there was any. That the client has gone, the next read tells again.
+    pub(super) async fn read_at_once(&mut self, buffer: &mut BytesMut) -> bool {
+        tokio::select! {
+            biased;
+            read = self.read(buffer) => read.is_ok_and(|bytes| bytes > 0),
+            () = std::future::ready(()) => false,
+        }
+    }
+
     /// Resolves when the client has closed its side, or is killed.
     pub(super) async fn gone(&mut self) {
         loop {

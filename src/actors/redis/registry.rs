@@ -18,7 +18,7 @@ use crate::actors::process;
 use crate::budgets::Budgets;
 use crate::kv::Words;
 use crate::kv::parse::{KillFilter, Resolved};
-use crate::limits::LARGE_REQUEST_BYTES_MAX;
+use crate::limits::{LARGE_REQUEST_BYTES_MAX, PIPELINES_BYTES_MAX};
 use crate::net::resp::RespVersion;
 use bytes::Bytes;
 use nix::time::{ClockId, clock_gettime};
@@ -40,6 +40,8 @@ pub(crate) struct Registry {
     pub answers: Arc<Room>,
     /// Where they keep large transactions.
     pub queued: Arc<Room>,
+    /// Where they keep pipelines that take several reads.
+    pub(super) pipelines: Arc<Room>,
     /// Where they keep what is read ahead.
     pub(super) ahead: AheadRoom,
     /// How large values are that clients get here, about.
@@ -168,6 +170,7 @@ impl Registry {
             room: Arc::new(Room::new(LARGE_REQUEST_BYTES_MAX)),
             answers: Arc::new(Room::new(budgets.answers)),
             queued: Arc::new(Room::new(budgets.seldom)),
+            pipelines: Arc::new(Room::new(PIPELINES_BYTES_MAX)),
             ahead: AheadRoom::new(budgets.seldom),
             sizes: Sizes::default(),
             texts: Texts::default(),

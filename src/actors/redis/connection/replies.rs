@@ -2,6 +2,7 @@
 
 use super::{Batch, Connection, Pending};
 use crate::actors::redis::denials::Context;
+use crate::actors::redis::held::FREE_BYTES;
 use crate::actors::redis::output::Output;
 use crate::actors::redis::sentinel;
 use crate::actors::redis::slowlog::{self, Slow};
@@ -109,6 +110,7 @@ impl Connection {
         }
         drop(answered);
         self.settle_uses();
+        self.had_large_reply = largest > FREE_BYTES;
         if asked {
             let sizes = &self.caller.port.registry.sizes;
             sizes.seen(largest);

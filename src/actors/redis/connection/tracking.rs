@@ -31,6 +31,11 @@ impl Tracking {
 }
 
 impl Connection {
+    /// Whether its own writes are not to come back to it.
+    pub(super) fn has_no_loop(&self) -> bool {
+        self.tracking.as_ref().is_some_and(|tracking| tracking.options.no_loop)
+    }
+
     /// CLIENT TRACKING ON.
     pub(super) async fn start_tracking(
         &mut self,

@@ -73,6 +73,7 @@ impl Connection {
             output.write().await?;
             inlet.answered(output);
             inlet.queued.answered();
+            inlet.pipeline.answered();
             blocked.get_or_insert_with(|| entry.blocked(&port.registry, &words));
             let command = Command::Words(words.clone());
             let stays = command.bucket().is_some_and(|bucket| self.stays_here(bucket));
