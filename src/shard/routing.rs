@@ -16,6 +16,7 @@ pub struct Routing {
     /// The owner of each bucket. 0, the config group, owns none and stands for "nobody". Just one
     /// if all have the same: that stays in the processor's cache, and 64 KiB do not.
     groups: Arc<[u32]>,
+    has_moves: bool,
 }
 
 impl Routing {
@@ -30,13 +31,19 @@ impl Routing {
         if groups.iter().all(|group| *group == groups[0]) {
             groups.truncate(1);
         }
-        Self { table, groups: groups.into() }
+        Self { has_moves: !table.pending().is_empty(), table, groups: groups.into() }
     }
 
     /// The table it was made of.
     #[must_use]
     pub fn table(&self) -> &Arc<Table> {
         &self.table
+    }
+
+    /// Whether any bucket is to go to another group.
+    #[must_use]
+    pub fn has_moves(&self) -> bool {
+        self.has_moves
     }
 
     /// The group that owns `bucket`; `None` if nobody does.

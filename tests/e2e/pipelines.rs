@@ -2,8 +2,10 @@
 
 use crate::cluster::Cluster;
 use crate::gate;
+use crate::newcomer::ran;
 use crate::reply::Reply;
-use crate::resp::request;
+use crate::resp::{request, slot};
+use crate::talk::{eventually, next};
 
 /// So many entries the group of all keys commits meanwhile.
 fn entries_of(cluster: &Cluster, work: impl FnOnce()) -> u64 {
@@ -36,4 +38,37 @@ fn values_that_take_many_reads_go_together_though_the_last_is_not_whole() {
     }
     let (info, calls) = (client.line("INFO commandstats").text(), 2 * VALUES);
     assert!(info.contains(&format!("cmdstat_rpush:calls={calls},")), "{info}");
+}
+
+const TRANSACTIONS: u64 = 100;
+
+/// Transactions on two keys by turns, whose messages have to be heard in their order.
+fn write_and_publish(cluster: &Cluster) {
+    let (mut listener, mut publisher) = (cluster.client(2), cluster.client(3));
+    listener.line("SUBSCRIBE c");
+    let transaction = |number: u64| {
+        let key = number % 2;
+        format!("MULTI\r\nSET {key} v\r\nPUBLISH c {number}\r\nPUBLISH unheard x\r\nEXEC\r\n")
+    };
+    let pipeline = String::from_iter((0..TRANSACTIONS).map(transaction));
+    publisher.send(pipeline.as_bytes()).expect("it is taken");
+    for number in 0..TRANSACTIONS {
+        let [.., exec] = [(); 5].map(|()| next(&mut publisher));
+        assert!(exec.starts_with("[+OK") && exec.ends_with(":0]"), "{exec}");
+        assert_eq!(listener.read().expect("a message").items()[2].text(), number.to_string());
+    }
+}
+
+#[test]
+fn transactions_that_publish_go_together_where_they_keep_their_order() {
+    let cluster = Cluster::start_plain(gate::half());
+    let entries = || entries_of(&cluster, || write_and_publish(&cluster));
+    assert!(entries() < TRANSACTIONS / 4);
+    let bucket = slot("1").to_string();
+    ran(&cluster, &["pause"]);
+    ran(&cluster, &["move", &bucket, "2"]);
+    eventually("they go one by one while a bucket is to move", || entries() >= TRANSACTIONS);
+    ran(&cluster, &["resume"]);
+    ran(&cluster, &["move", &bucket, "2", "--wait"]);
+    write_and_publish(&cluster);
 }

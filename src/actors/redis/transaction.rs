@@ -360,11 +360,9 @@ impl Queue {
 }
 
 impl Exec {
-    /// Whether its client's next command has to wait for it. Messages must keep their order, also those of two groups.
+    /// Whether its client's next command has to wait for it.
     pub(super) fn goes_alone(&self) -> bool {
-        let publishes = |command| matches!(command, &Command::Publish(_));
         self.form.later().next().is_some()
-            || matches!(&self.command, Command::Together { commands, .. } if commands.iter().any(publishes))
     }
 
     /// Whether a group has anything to do with it: PUBLISH alone works at any node.

@@ -78,6 +78,8 @@ pub(super) struct Turn {
     is_brief: bool,
     /// It has reads that go to the leader's node, though they have come by the cluster port.
     is_forwarded: bool,
+    /// It has a transaction with messages.
+    pub(super) publishes: bool,
     /// Its client is not to be sent to another node: see [`Mode::Onward`].
     pub(super) stays: bool,
     /// It has reads that are answered here though another node leads: writes beside them were sent away.
@@ -106,6 +108,7 @@ impl Turn {
             sealed: false,
             is_brief: false,
             is_forwarded: false,
+            publishes: false,
             stays: false,
             is_of_replica: false,
             outlook: (0, 0),
@@ -172,6 +175,10 @@ impl Turn {
         let Some(target) = self.routed(router, || target_of(router, bucket)) else {
             return Err(command);
         };
+        let publishes = self.publishes || publishes(&command);
+        if publishes && !self.keeps_order(router, target) {
+            return Err(command);
+        }
         let bytes = Ask::bytes_of(&command);
         let unit = match self.last_unit(target) {
             Some(unit) if self.units[unit].bytes + bytes > UNIT_BYTES_TARGET => {
@@ -182,6 +189,7 @@ impl Turn {
         };
         self.values += values;
         self.strings += strings_of(&command);
+        self.publishes = publishes;
         self.is_brief |= matches!(command, Command::Within { .. });
         self.push(unit, command, bytes);
         self.origins.push(Origin::Unit { unit, bucket });
@@ -202,6 +210,9 @@ impl Turn {
         }
         let targets = || Vec::from_iter(split.parts.iter().map(|it| target_of(router, it.bucket)));
         let Some(targets) = self.routed(router, targets) else { return Err(split) };
+        if self.publishes && !targets.iter().all(|target| self.keeps_order(router, *target)) {
+            return Err(split);
+        }
         self.values += values;
         self.strings += split.parts.iter().map(|part| strings_of(&part.command)).sum::<usize>();
         let mut units = Vec::with_capacity(split.parts.len());
@@ -234,6 +245,11 @@ impl Turn {
             return Some(look());
         }
         Some(look()).filter(|_| router.outlook() == self.outlook)
+    }
+
+    /// Whether a command for this target is carried out behind all that are here, whatever their keys.
+    fn keeps_order(&self, router: &Router, target: Target) -> bool {
+        self.units.iter().all(|unit| unit.target == target && router.do_buckets_stay())
     }
 
     fn has_room_for(&self, values: usize) -> bool {
@@ -405,6 +421,11 @@ fn in_order(asks: Vec<Ask>) -> Vec<Ask> {
         return asks;
     }
     asks.into_iter().map(|ask| Ask { command: ask.command.at_length(), ..ask }).collect()
+}
+
+fn publishes(command: &Command) -> bool {
+    let Command::Together { commands, .. } = command else { return false };
+    commands.iter().any(|command| matches!(command, Command::Publish(_)))
 }
 
 fn target_of(router: &Router, bucket: Bucket) -> Target {

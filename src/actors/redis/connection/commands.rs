@@ -127,7 +127,10 @@ impl Connection {
         }
         let is_ping = found.is_some_and(|found| found.command.id == Name::Ping);
         // Clients send it to know that they have heard all messages. A monitor hears of its PING behind the reply.
-        if is_ping && !self.is_monitor && self.caller.entry.ear.waiting() != Some(0) {
+        if is_ping
+            && !self.is_monitor
+            && (batch.turn.publishes || self.caller.entry.ear.waiting() != Some(0))
+        {
             self.flush(batch, output).await?;
             Box::pin(self.bring_news(output)).await?;
         }

@@ -37,6 +37,12 @@ impl Router {
         inner.owner(bucket).filter(|group| Some(*group) == desired)
     }
 
+    /// Whether none is to move, as far as this node knows.
+    #[must_use]
+    pub fn do_buckets_stay(&self) -> bool {
+        self.fresh().routing.as_ref().is_some_and(|routing| !routing.has_moves())
+    }
+
     /// As long as it stays the same, [`Router::group_of`] has said the same of every bucket.
     #[must_use]
     pub fn outlook(&self) -> (u64, usize) {
