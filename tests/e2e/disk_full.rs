@@ -266,13 +266,13 @@ fn writes_end_in_words(cluster: &mut Cluster, happen: impl FnOnce(&mut Cluster))
     for group in ["1", "2"] {
         ran(cluster, &["leader", "transfer", group, "1"]);
     }
-    let value = &noise(100_000);
+    let (value, begun) = (&noise(100_000), Instant::now());
     std::thread::scope(|scope| {
         for mut client in [(); WRITERS].map(|()| cluster.client(1)) {
             scope.spawn(move || {
                 let mut set = || client.try_command(&[b"SET", b"k", value]).expect("a reply");
                 let mut reply = set();
-                while reply.is_ok() {
+                while reply.is_ok() && begun.elapsed() < LIMIT {
                     // A full replica does not catch up with much.
                     std::thread::sleep(Duration::from_millis(40));
                     reply = set();

@@ -19,7 +19,7 @@ fn values_that_take_many_reads_go_together_though_the_last_is_not_whole() {
     const VALUES: i64 = 120;
     let cluster = Cluster::start_plain(gate::half());
     let mut client = cluster.client(2);
-    // With a turn for each read they take over 70 entries, and one each.
+    // With a turn for each read the larger ones take nearly an entry each.
     for (bytes, entries_max) in [(10_000, 50), (33_000, 100)] {
         let value = |number| format!("{number:04}").repeat(bytes / 4);
         let push = |number| request(&[b"RPUSH", b"list", value(number).as_bytes()]);
@@ -42,8 +42,9 @@ fn values_that_take_many_reads_go_together_though_the_last_is_not_whole() {
 
 const TRANSACTIONS: u64 = 100;
 
-/// Transactions on two keys by turns, whose messages have to be heard in their order.
-fn write_and_publish(cluster: &Cluster) {
+/// Transactions on two keys by turns, whose messages have to be heard in their order. Whether each was told of its
+/// listener: a node that answers late is not counted.
+fn write_and_publish(cluster: &Cluster) -> bool {
     let (mut listener, mut publisher) = (cluster.client(2), cluster.client(3));
     listener.line("SUBSCRIBE c");
     let transaction = |number: u64| {
@@ -52,18 +53,22 @@ fn write_and_publish(cluster: &Cluster) {
     };
     let pipeline = String::from_iter((0..TRANSACTIONS).map(transaction));
     publisher.send(pipeline.as_bytes()).expect("it is taken");
+    let mut are_counted = true;
     for number in 0..TRANSACTIONS {
         let [.., exec] = [(); 5].map(|()| next(&mut publisher));
         assert!(exec.starts_with("[+OK") && exec.ends_with(":0]"), "{exec}");
         assert_eq!(listener.read().expect("a message").items()[2].text(), number.to_string());
+        are_counted &= exec == "[+OK, :1, :0]";
     }
+    are_counted
 }
 
 #[test]
 fn transactions_that_publish_go_together_where_they_keep_their_order() {
     let cluster = Cluster::start_plain(gate::half());
-    let entries = || entries_of(&cluster, || write_and_publish(&cluster));
+    let entries = || entries_of(&cluster, || _ = write_and_publish(&cluster));
     assert!(entries() < TRANSACTIONS / 4);
+    eventually("each has its own count", || write_and_publish(&cluster));
     let bucket = slot("1").to_string();
     ran(&cluster, &["pause"]);
     ran(&cluster, &["move", &bucket, "2"]);
