@@ -57,6 +57,13 @@ pub enum Reply {
     BigNumber(String),
     /// Within a reply of any size: a list, or a string, whose elements follow one by one. From feature level 11 on.
     Begins(Head),
+    /// The commands before it in its pipeline were enough for one entry. It was not begun, and is to be sent as a new
+    /// request. From feature level 30 on; a client never sees it.
+    Postponed {
+        /// Encoded, and put in by the router that has sent it.
+        #[serde(skip)]
+        command: Option<Bytes>,
+    },
 }
 
 /// Where a bucket is that the asked group does not serve.
@@ -360,6 +367,10 @@ impl Reply {
         matches!(self, Self::Error(error) if error.code == "ERR" && error.text == exceeded::REPLY)
     }
 
+    pub(crate) fn is_postponed(&self) -> bool {
+        matches!(self, Self::Postponed { .. })
+    }
+
     /// Whether it is an error that Redis would not have given: a command, or one of a script, has met a limit.
     pub(super) fn is_of_limit(&self, level: u32) -> bool {
         match self {
@@ -427,6 +438,7 @@ impl Reply {
             | Self::Bool(_)
             | Self::NilArray
             | Self::Begins(_)
+            | Self::Postponed { .. }
             | Self::Redirect(_) => FIXED,
         }
     }

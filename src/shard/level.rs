@@ -36,9 +36,10 @@
 //! | 27 | `PeerMessage::Witnessed` |
 //! | 28 | entries of version 24; the names of consumers are kept by their numbers too; XPENDING and XINFO CONSUMERS count only for those who have entries |
 //! | 29 | `PeerMessage::Scant`; a replica on a full disk takes what its group waits for |
+//! | 30 | entries of version 25; `Reply::Postponed` |
 
 /// The newest level that this program knows.
-pub const LEVEL_NEWEST: u32 = 29;
+pub const LEVEL_NEWEST: u32 = 30;
 /// The level from which on large rows are packed on disk (`store::state`).
 pub const PACKED_LEVEL: u32 = 2;
 /// The level from which on there are users and settings, and nodes tell each other which keys change.

@@ -57,9 +57,40 @@ fn what_is_too_large_for_one_answer_comes_as_from_redis() {
     assert!(theirs.try_command(&[b"RESTORE", b"copy", b"0", &dump]).expect("a reply").is_ok());
     assert_eq!(theirs.line("ZINTERCARD 2 copy sorted"), Reply::Integer(ELEMENTS as i64));
 
-    let replies = pipeline(ours, &["ZRANGE sorted 0 -1", "DEL sorted"]);
-    let refusal = format!("{:.200}", replies[0].to_string());
-    assert!(refusal.contains("writes follow"), "it would have seen the DEL: {refusal}");
+    let drain = ["INCR n", "ZRANGE sorted 0 -1", "MULTI", "DEL sorted", "INCR n", "EXEC", "GET n"];
+    let [ours, theirs] = both.each_mut().map(|client| pipeline(client, &drain));
+    assert!(ours == theirs, "{:.200}", ours[1].to_string());
+}
+
+#[test]
+fn a_pipeline_may_answer_and_write_more_than_one_entry() {
+    let Some(redis) = Redis::start() else { return };
+    let mut theirs = Client::connect(&redis.address).expect("it listens");
+    let each =
+        |lines: &str| String::from_iter((1..=ELEMENTS).map(|n| lines.replace('#', &n.to_string())));
+    let pipelines = [
+        each("GET {k}#;APPEND {k}# x;INCR n#;"),
+        each("COPY {k}# {k}copy#;COPY {k}# {k}other#;DEL {k}copy# {k}other# n#;"),
+        format!("MGET{};APPEND {{k}}1 x;", each(" {k}#")),
+        each("LPOP list;INCR n;"),
+        each("EVAL return(redis.call('getdel',KEYS[1])) 1 {k}#;MSET a# 1 b# 2;"),
+    ];
+    // With two groups, so that one goes on while the other does not.
+    let cluster = Cluster::start();
+    let mut ours = cluster.client(2);
+    for client in [&mut ours, &mut theirs] {
+        fill(client, "SET {k}# $");
+        fill(client, "RPUSH list $");
+    }
+    for lines in &pipelines {
+        // A connection that expects large values asks for few at a time.
+        (0..100).for_each(|_| drop(ours.line("GET none")));
+        let lines = Vec::from_iter(lines.split_terminator(';'));
+        let [ours, theirs] = [&mut ours, &mut theirs].map(|client| pipeline(client, &lines));
+        for ((line, ours), theirs) in lines.iter().zip(ours).zip(theirs) {
+            assert!(ours == theirs, "{line:.50}: {:.200}", ours.to_string());
+        }
+    }
 }
 
 #[test]

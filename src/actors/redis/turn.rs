@@ -6,21 +6,21 @@
 //!
 //! A unit becomes one entry, so its bytes are bounded, and so are the values that one turn asks for. What
 //! does not fit waits for the next turn, which begins when this one is answered: two units on their way
-//! to one group might overtake each other.
+//! to one group might overtake each other. Beside messages, so does what might go to another group.
 
+mod answers;
 #[cfg(test)]
 mod tests;
 
-use super::cluster;
 use super::texts::Lesson;
 use super::values::{ValueSize, strings_of, values_of};
-use crate::actors::rounds::Round;
-use crate::actors::router::{Mode, Recall, Router, Settled, Target, Ticket, trouble_reply};
-use crate::ids::{Bucket, GroupId, NodeId};
+use crate::actors::router::{Recall, Router, Target};
+use crate::ids::{Bucket, GroupId};
 use crate::kv::parse::Split;
-use crate::kv::{Command, Reply, ReplyError};
+use crate::kv::{Command, Reply};
 use crate::limits;
-use crate::net::message::{Ask, Outcome, Refusal, UnitId, Work};
+use crate::net::message::{Ask, UnitId};
+use answers::Answer;
 use smallvec::SmallVec;
 
 /// Where a unit of several commands ends, bytes; a larger command goes alone.
@@ -57,7 +57,12 @@ struct Draft {
 /// See the module's first lines.
 pub(super) struct Turn {
     units: Few<Draft>,
+    /// Of the commands whose replies have not been given out.
     origins: Few<Origin>,
+    /// The place of the first of those.
+    first: usize,
+    /// What is left of each unit's answer, while commands are postponed.
+    left: Vec<Answer>,
     /// For each unit: the commands before this place have a write of their group behind them.
     last_writes: Few<usize>,
     /// Once it is answered: the places for which [`Turn::may_repeat`] holds.
@@ -80,7 +85,7 @@ pub(super) struct Turn {
     is_forwarded: bool,
     /// It has a transaction with messages.
     pub(super) publishes: bool,
-    /// Its client is not to be sent to another node: see [`Mode::Onward`].
+    /// Its client is not to be sent to another node: see [`Mode::Onward`](crate::actors::router::Mode::Onward).
     pub(super) stays: bool,
     /// It has reads that are answered here though another node leads: writes beside them were sent away.
     pub(super) is_of_replica: bool,
@@ -97,6 +102,8 @@ impl Turn {
         Self {
             units: Few::new(),
             origins: Few::with_capacity(commands),
+            first: 0,
+            left: Vec::new(),
             last_writes: Few::new(),
             repeatable: Vec::new(),
             served_by: Few::new(),
@@ -291,6 +298,11 @@ impl Turn {
         self.lessons.push((self.origins.len() - 1, lesson));
     }
 
+    /// The place of the command whose reply is given out next.
+    pub(super) fn next_place(&self) -> usize {
+        self.first
+    }
+
     pub(super) fn lessons(&self) -> &[(usize, Lesson)] {
         &self.lessons
     }
@@ -298,129 +310,6 @@ impl Turn {
     pub(super) fn served_by(&self) -> &[GroupId] {
         &self.served_by
     }
-
-    /// Sends everything off; the replies, in order. No more commands join it. What is held up is not sent again
-    /// once its client has given up.
-    pub(super) async fn finish(
-        &mut self,
-        router: &Router,
-        mode: Mode,
-        given_up: impl Future<Output = ()>,
-    ) -> Few<Reply> {
-        let targets = self.units.iter().map(|unit| unit.target);
-        let targets =
-            if mode == Mode::Here && !self.is_of_replica { targets.collect() } else { Few::new() };
-        let mode = match mode {
-            _ if self.is_forwarded => Mode::Anywhere,
-            Mode::Here if self.stays => Mode::Onward,
-            mode => mode,
-        };
-        let settled = match self.submit(router, mode) {
-            Some(ticket) => ticket.until(given_up).await,
-            None => Few::new(),
-        };
-        for (target, one) in targets.into_iter().zip(&settled) {
-            if let (Target::Group(group), Outcome::Done(_)) = (target, &one.outcome) {
-                self.served_by.push(group);
-            }
-        }
-        let mut replies = self.replies(settled, router, mode);
-        for reply in &mut replies {
-            if let Reply::Redirect(redirect) = *reply {
-                *reply = Box::pin(cluster::moved(router, redirect)).await.into();
-            }
-        }
-        replies
-    }
-
-    fn submit(&mut self, router: &Router, mode: Mode) -> Option<Ticket> {
-        let units = self.units.drain(..).map(|unit| {
-            let asks = if self.is_brief { in_order(unit.asks) } else { unit.asks };
-            (unit.target, Work::Keys(asks))
-        });
-        let name = |new: UnitId| self.name.take().unwrap_or(new.yielding());
-        let ticket = (units.len() > 0).then(|| router.submit_as(name, units, mode))?;
-        if let Some(recall) = self.recall.take() {
-            ticket.heed(recall);
-        }
-        Some(ticket)
-    }
-
-    /// Puts together what has become of its units, and sends on what scripts have published.
-    fn replies(&mut self, settled: Few<Settled>, router: &Router, mode: Mode) -> Few<Reply> {
-        let mut units: Few<_> = settled.into_iter().map(|one| Answered::of(one, mode)).collect();
-        let (mut replies, mut news) = (Few::with_capacity(self.origins.len()), Vec::new());
-        let mut is_any_too_large = false;
-        for (place, origin) in self.origins.drain(..).enumerate() {
-            let is_final = origin.units().iter().any(|unit| place < self.last_writes[*unit]);
-            let may_repeat = !is_final && !origin.units().is_empty();
-            let reply = match origin {
-                Origin::Ready(reply) => reply,
-                Origin::Unit { unit, bucket } => match units[unit].leader {
-                    Some(leader) => cluster::led_by(router, bucket, leader).into(),
-                    None => units[unit].next(),
-                },
-                Origin::Split { split, units: own } => {
-                    let replies = own.into_iter().map(|unit| match units[unit].next() {
-                        Reply::Redirect(redirect) => redirect.to_error().into(),
-                        reply => reply,
-                    });
-                    split.join(replies.collect())
-                }
-            };
-            is_any_too_large |= reply.is_too_large();
-            if is_any_too_large && may_repeat {
-                self.repeatable.push(place);
-            }
-            replies.push(match reply.without_news(&mut news) {
-                reply if is_final && self.is_brief && reply.is_too_large() => {
-                    ReplyError::too_large_before_writes().into()
-                }
-                Reply::Error(error) => error.in_redis_words().into(),
-                reply => reply,
-            });
-        }
-        if !news.is_empty() {
-            Round::send(&router.shared(), news);
-        }
-        replies
-    }
-}
-
-/// The replies of a unit, taken one by one.
-struct Answered {
-    replies: std::vec::IntoIter<Reply>,
-    /// What each command is told if the unit has no replies.
-    trouble: Option<Reply>,
-    /// On the cluster port: the node to which its client has to go.
-    leader: Option<NodeId>,
-}
-
-impl Answered {
-    fn of(Settled { outcome, hint, .. }: Settled, mode: Mode) -> Self {
-        let leader = match outcome {
-            Outcome::NotDone(Refusal::NotLeader(leader)) if mode == Mode::Here => leader,
-            _ => None,
-        };
-        let (replies, trouble) = match outcome {
-            Outcome::Done(replies) => (replies, None),
-            trouble => (Vec::new(), Some(trouble_reply(&trouble, hint.as_deref()))),
-        };
-        Self { replies: replies.into_iter(), trouble, leader }
-    }
-
-    fn next(&mut self) -> Reply {
-        let lost = || ReplyError::outcome_unknown("the reply was lost").into();
-        self.replies.next().or_else(|| self.trouble.clone()).unwrap_or_else(lost)
-    }
-}
-
-/// A read that is repeated would see the writes behind it: beside writes it is carried out at once.
-fn in_order(asks: Vec<Ask>) -> Vec<Ask> {
-    if !asks.iter().any(|ask| ask.command.is_write()) {
-        return asks;
-    }
-    asks.into_iter().map(|ask| Ask { command: ask.command.at_length(), ..ask }).collect()
 }
 
 fn publishes(command: &Command) -> bool {

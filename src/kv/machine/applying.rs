@@ -86,6 +86,7 @@ impl Machine {
                 if let Reply::Redirect(why) = reply {
                     self.queue.note(&command, why, self.budget.level());
                 }
+                self.advance_unit(&command, &reply);
                 Some(reply)
             }
             Record::NoRoom => {
@@ -144,13 +145,15 @@ impl Machine {
                 }
             }
         }
-        if let Err(redirect) = self.queue.admit(command) {
+        let is_taken = self.budget.stage.takes(command);
+        if is_taken && let Err(redirect) = self.queue.admit(command) {
             return Ok(Reply::Redirect(redirect));
         }
         // What only a leader knows is none of a script's business.
         let ahead = self.ahead;
         self.ahead = if command.has_script() { 0 } else { ahead };
-        let answer = self.run_sent(rows, command);
+        let answer =
+            if is_taken { self.run_sent(rows, command) } else { self.postpone_command(command) };
         self.ahead = ahead;
         let was_begun = answer.is_ok();
         let reply = match answer {
@@ -174,7 +177,9 @@ impl Machine {
                 request.expires.0 = request.expires.0.max(self.meta.time.0 + KEPT_MILLIS);
             }
             let bucket = command.bucket();
-            if command.is_write() {
+            if self.is_last_read(command, &reply) {
+                self.sessions.record(request, bucket, &Reply::Postponed { command: None }, level);
+            } else if command.is_write() {
                 self.sessions.record(request, bucket, &reply, level);
             } else {
                 self.sessions.record_read(

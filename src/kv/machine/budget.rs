@@ -7,6 +7,7 @@
 //! refuse other commands. To change one, a new version of the entries' payload is needed.
 
 use super::fault::Answer;
+use super::postponing::Stage;
 use crate::kv::command::Command;
 use crate::kv::exceeded;
 use crate::kv::reply::{Reply, ReplyError};
@@ -49,7 +50,8 @@ pub(super) struct Budget {
     /// The present unit has to wait for another entry.
     pub(super) is_crowded: bool,
     /// A reply was refused: what follows it must not get through beside it.
-    full: bool,
+    pub(super) full: bool,
+    pub(super) stage: Stage,
     /// The disk was nearly full when the entry was made.
     pub(super) has_no_room: bool,
     /// Bytes of the largest value, if the entry names them.
@@ -73,6 +75,7 @@ impl Budget {
             replies_before: 0,
             is_crowded: false,
             full: false,
+            stage: Stage::Open,
             has_no_room: false,
             value_limit: None,
         }
@@ -101,15 +104,20 @@ impl Budget {
     /// answered much by now, or `is_late`.
     pub(super) fn begin_unit(&mut self, is_late: bool) {
         self.replies_before += std::mem::take(&mut self.replies);
-        self.full = false;
+        (self.full, self.stage) = (false, Stage::Open);
         self.is_crowded |= is_late
             || self.rows_before >= ROW_BYTES_MAX / 4
             || self.replies_before >= ANSWERED_BYTES_MAX / 4;
     }
 
-    /// Whether the present commands have written as many bytes of rows as they may.
+    /// Bytes of rows that the present commands have written.
+    pub(super) fn own_rows(&self) -> usize {
+        self.rows.saturating_sub(self.rows_before)
+    }
+
+    /// Whether that is as many as they may.
     pub(super) fn has_written_all(&self) -> bool {
-        self.rows.saturating_sub(self.rows_before) >= ROW_BYTES_MAX
+        self.own_rows() >= ROW_BYTES_MAX
     }
 
     /// Refuses a command before it has done anything.

@@ -9,6 +9,7 @@
 //! | `fault` | what can go wrong |
 //! | `meta` | the row that says how far all others are |
 //! | `budget` | what one entry may cost |
+//! | `postponing` | the rest of a pipeline that is too much for one entry |
 //! | `queue` | commands that must not overtake one that waits for a bucket |
 //! | `buckets` | how the group stands to each bucket, in which epoch, and how much each holds |
 //! | `draft`, `desk`, `trees` | collections: read, in the hand while an entry is applied, and the removal of their nodes |
@@ -61,6 +62,7 @@ mod meta;
 mod moves;
 mod notes;
 mod page;
+mod postponing;
 mod queue;
 mod reads;
 mod rehearsal;

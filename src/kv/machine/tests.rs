@@ -20,6 +20,7 @@ mod move_drive;
 mod moves;
 mod notices;
 mod order;
+mod postponing;
 mod publishing;
 mod quirks;
 mod remnants;

@@ -94,7 +94,9 @@ impl Maker<'_> {
             Reply::Error(error) => self.error(error),
             Reply::Redirect(redirect) => self.error(&redirect.to_error()),
             Reply::Published(_, reply) => self.value(reply),
-            Reply::Begins(_) => self.error(&ReplyError::reply_too_large()),
+            Reply::Begins(_) | Reply::Postponed { .. } => {
+                self.error(&ReplyError::reply_too_large())
+            }
         }
     }
 }

@@ -93,6 +93,9 @@ pub fn encode(reply: &Reply, version: RespVersion, out: &mut BytesMut) {
         Reply::Redirect(redirect) => encode_error(&redirect.to_error(), out),
         Reply::Published(_, reply) => encode(reply, version, out),
         Reply::Begins(head) => encode_head(*head, version, out),
+        Reply::Postponed { .. } => {
+            encode(&ReplyError::not_done("it was postponed").into(), version, out)
+        }
     }
 }
 

@@ -167,7 +167,7 @@ impl Connection {
         Ok(replies.into_iter().next().unwrap_or(Reply::Nil))
     }
 
-    /// The replies to a turn, once there is room for them: for `known` bytes at least.
+    /// The [next replies](Turn::finish) of a turn, once there is room for them: for `known` bytes at least.
     pub(super) async fn finish(
         &mut self,
         turn: &mut Turn,
@@ -178,9 +178,12 @@ impl Connection {
             let likely = self.caller.port.registry.sizes.likely();
             self.answers.hold(turn.string_bytes(&self.value_size, likely).max(known)).await;
         }
+        let first = turn.next_place();
         let replies = turn.finish(&self.caller.router, self.caller.mode(), given_up).await;
         for (place, lesson) in turn.lessons() {
-            self.caller.port.registry.texts.answered(*lesson, &replies[*place]);
+            if let Some(reply) = place.checked_sub(first).and_then(|at| replies.get(at)) {
+                self.caller.port.registry.texts.answered(*lesson, reply);
+            }
         }
         for group in turn.served_by() {
             if !self.served_by.contains(group) {

@@ -30,7 +30,22 @@ impl Connection {
         if batch.pending.is_empty() {
             return Ok(());
         }
-        let asked = batch.turn.asks_for_values();
+        while !batch.pending.is_empty() {
+            self.answer_some(batch, output).await?;
+            output.end_if_given_up().await?;
+        }
+        batch.turn = Turn::new(&self.value_size, 1);
+        batch.long.clear();
+        Ok(())
+    }
+
+    /// Brings the client the replies up to the first command that a group has postponed: nearly always all.
+    async fn answer_some<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        batch: &mut Batch,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Result<()> {
+        let (asked, first) = (batch.turn.asks_for_values(), batch.turn.next_place());
         let recent = &self.caller.port.registry.sizes.recent;
         let asking = batch.pending.iter().filter(|pending| !pending.is_queued);
         let known = asking.map(|pending| recent.bytes(pending.words())).sum();
@@ -39,17 +54,16 @@ impl Connection {
             replies.push(Reply::Integer(round.count().await));
         }
         let began = std::mem::replace(&mut batch.start, Instant::now());
-        let took = batch.start - began;
-        self.note_slow(&batch.pending, took);
-        self.track_again(&batch.pending);
+        let (took, count) = (batch.start - began, replies.len());
+        self.note_slow(&batch.pending[..count], took);
+        self.track_again(&batch.pending[..count]);
         let mut answered = Answered::after(took, self.caller.login.policy.tuning.tracks_latency);
         let mut largest = 0;
-        let mut long = std::mem::take(&mut batch.long).into_iter().peekable();
-        let is_alone = batch.pending.len() == 1;
+        let is_alone = first == 0 && batch.pending.len() == 1;
         // The reads behind one that is repeated must not see less than it.
         let mut is_behind = false;
         for (place, (mut reply, mut pending)) in
-            replies.into_iter().zip(batch.pending.drain(..)).enumerate()
+            (first..).zip(replies.into_iter().zip(batch.pending.drain(..count)))
         {
             if pending.is(Name::Exec) {
                 reply = std::mem::take(&mut pending.within.form).answer(reply, Vec::new());
@@ -63,8 +77,8 @@ impl Connection {
             {
                 reply = Box::pin(self.repeat(arguments, database, output)).await?.unwrap_or(reply);
             }
-            let words = long.next_if(|(at, _)| *at == place).map(|(_, words)| words);
-            let mut words = words.filter(|_| reply.is_too_large());
+            let long = if reply.is_too_large() { &batch.long[..] } else { &[] };
+            let mut words = long.iter().find(|(at, _)| *at == place).map(|(_, it)| it.clone());
             if words.is_none() && reply.is_too_large() && batch.turn.may_repeat(place) {
                 if pending.is(Name::MGet) && pending.is_shown {
                     Box::pin(self.tell_values(&arguments[1..], database, pending.version, output))
@@ -110,7 +124,7 @@ impl Connection {
         }
         drop(answered);
         self.settle_uses();
-        self.had_large_reply = largest > FREE_BYTES;
+        self.had_large_reply = largest > FREE_BYTES || first > 0;
         if asked {
             let sizes = &self.caller.port.registry.sizes;
             sizes.seen(largest);
@@ -120,8 +134,7 @@ impl Connection {
             output.write().await?;
             self.answers.answered();
         }
-        batch.turn = Turn::new(&self.value_size, 1);
-        output.end_if_given_up().await
+        Ok(())
     }
 
     /// The connection ends behind the replies of this turn, which the client has to get: it would send again what is
@@ -236,7 +249,7 @@ impl Connection {
     /// For SLOWLOG and LATENCY. Commands that went together share their time, or all of a long pipeline were slow.
     fn note_slow(&self, turn: &[Pending], took: Duration) {
         let (tuning, registry) = (&self.caller.login.policy.tuning, &self.caller.port.registry);
-        let micros = took.as_micros() as u64 / turn.len() as u64;
+        let micros = took.as_micros() as u64 / turn.len().max(1) as u64;
         let is_slow = u64::try_from(tuning.slow_micros).is_ok_and(|least| micros >= least);
         let is_spike = (1..=micros / 1_000).contains(&tuning.spike_millis);
         if !is_slow && !is_spike {

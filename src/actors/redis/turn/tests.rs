@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::actors::shared::Shared;
-use crate::ids::{Epoch, GroupId};
+use crate::ids::{Epoch, GroupId, NodeId};
 use crate::kv::parse::{Parsed, parse, resolve};
 use crate::shard::{Table, local_plan};
 use bytes::Bytes;
@@ -11,15 +11,15 @@ use std::sync::Arc;
 const MIB: usize = 1024 * 1024;
 
 /// Without a table each bucket is a target of its own.
-fn router() -> Router {
+pub(super) fn router() -> Router {
     Router::new(Arc::new(Shared::new(NodeId(1))), 0, 7)
 }
 
-fn turn() -> Turn {
+pub(super) fn turn() -> Turn {
     Turn::new(&ValueSize::unknown(8 * MIB), 1)
 }
 
-fn append(value: usize) -> Command {
+pub(super) fn append(value: usize) -> Command {
     Command::Append { key: Bytes::from_static(b"k"), value: Bytes::from(vec![0; value]) }
 }
 

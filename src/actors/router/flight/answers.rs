@@ -2,6 +2,7 @@
 
 use super::{Inner, Mode, Place, RETRY_MILLIS, Target, not_done};
 use crate::actors::router::gather::{Gather, Sink};
+use crate::codec;
 use crate::kv::{Command, Reply, ReplyError};
 use crate::net::message::{Answer, Outcome, Refusal, UnitId, Work};
 use crate::time::MonoMillis;
@@ -38,11 +39,12 @@ impl Inner {
                     self.settle(answer.unit, Outcome::Unknown);
                 }
             }
-            Outcome::Done(replies) => {
+            Outcome::Done(mut replies) => {
                 flight.open = flight.open.saturating_sub(1);
                 if is_crowded_out(&replies) && (flight.open == 0 || sessions_cover(&flight.work)) {
                     return self.pause(answer.unit, Refusal::Busy, now);
                 }
+                give_back(&flight.work, &mut replies);
                 let Some(replies) = self.redirected(answer.unit, replies, now) else { return };
                 let Some(flight) = self.flights.get(&answer.unit) else { return };
                 let has_copies = flight.open > 0 && flight.numbered.is_some();
@@ -141,6 +143,16 @@ impl Inner {
 /// Whether its entry had no room for a unit. Then all its replies say so, and no session keeps them.
 fn is_crowded_out(replies: &[Reply]) -> bool {
     matches!(replies.first(), Some(Reply::Error(error)) if *error == ReplyError::crowded_out())
+}
+
+/// Commands that are postponed go back to their connection, which may have to read something before them.
+fn give_back(work: &Work, replies: &mut [Reply]) {
+    let Work::Keys(asks) = work else { return };
+    for (ask, reply) in asks.iter().zip(replies) {
+        if let Reply::Postponed { command } = reply {
+            *command = Some(codec::encode(&ask.command).into());
+        }
+    }
 }
 
 /// Replies to a unit of which a copy is still on its way: what its session has refused, that one may do.

@@ -5,7 +5,7 @@ use crate::kv::{Command, EntryBuilder, Reply, SessionRef};
 use crate::time::UnixMillis;
 
 /// Applies them as one entry, under the same numbers each time.
-fn send(replica: &mut Replica, level: u32, commands: &[Command]) -> Vec<Reply> {
+pub(super) fn send(replica: &mut Replica, level: u32, commands: &[Command]) -> Vec<Reply> {
     let mut entry = EntryBuilder::new(UnixMillis(replica.time)).of_level(level);
     let expires = UnixMillis(replica.time + 1_000);
     for (sequence, command) in (1..).zip(commands) {

@@ -10,7 +10,7 @@ use crate::time::UnixMillis;
 /// A text that is kept in one row.
 const WHOLE: usize = 60_000;
 
-fn entry(replica: &mut Replica, level: u32, units: &[&[Command]]) -> Vec<Reply> {
+pub(super) fn entry(replica: &mut Replica, level: u32, units: &[&[Command]]) -> Vec<Reply> {
     let mut entry = EntryBuilder::new(UnixMillis(replica.time)).of_level(level);
     for unit in units {
         entry.begin_unit();
