@@ -77,3 +77,43 @@ fn transactions_that_publish_go_together_where_they_keep_their_order() {
     ran(&cluster, &["move", &bucket, "2", "--wait"]);
     write_and_publish(&cluster);
 }
+
+#[test]
+fn messages_and_waits_go_with_the_writes_before_them() {
+    let cluster = Cluster::start_plain(gate::half());
+    let (mut listener, mut client) = (cluster.client(2), cluster.client(3));
+    listener.line("SUBSCRIBE c");
+    let mut are_counted = || {
+        let round = |number| format!("SET {number} v\r\nWAIT 1 0\r\nPUBLISH c {number}\r\n");
+        // The first and the last go round the nodes.
+        let rounds = String::from_iter((1..100).map(round));
+        let pipeline = format!("PUBLISH c 0\r\n{rounds}GET 1\r\nPUBLISH c 100\r\n");
+        client.send(pipeline.as_bytes()).expect("it is taken");
+        let replies = Vec::from_iter((0..300).map(|_| client.read().expect("a reply")));
+        for number in 0..=100 {
+            assert_eq!(listener.read().expect("a message").items()[2].text(), number.to_string());
+        }
+        replies.iter().filter(|it| **it == Reply::Integer(1)).count() == 200
+    };
+    assert!(entries_of(&cluster, || _ = are_counted()) < 25);
+    eventually("each is told of its listener", &mut are_counted);
+    ran(&cluster, &["move", "5000-16383", "2", "--wait"]);
+    eventually("and so with two groups", &mut are_counted);
+}
+
+#[test]
+fn the_scripts_of_a_client_that_tracks_go_together_and_are_tracked() {
+    let cluster = Cluster::start_plain(gate::half());
+    let mut client = cluster.client(2);
+    client.line("HELLO 3");
+    assert!(client.line("CLIENT TRACKING ON").is_ok());
+    let script = request(&[b"EVAL", b"return redis.call('strlen', KEYS[1])", b"1", b"read"]);
+    let entries = entries_of(&cluster, || {
+        client.send(&script.repeat(100)).expect("it is taken");
+        (0..100).for_each(|_| assert_eq!(next(&mut client), ":0"));
+    });
+    assert!(entries < 50, "{entries} entries");
+    cluster.client(3).line("SET read 1");
+    let heard = next(&mut client);
+    assert!(heard.contains("invalidate") && heard.contains("read"), "{heard}");
+}

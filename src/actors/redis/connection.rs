@@ -46,6 +46,8 @@ struct Batch {
     arrived: Instant,
     /// From when on its time counts.
     start: Instant,
+    /// Several commands have come together.
+    is_pipeline: bool,
     turn: Turn,
     /// Messages that are on their way: then there is nothing else in the batch.
     rounds: Vec<Round>,
@@ -59,7 +61,8 @@ impl Batch {
     /// An empty one, for about so many commands.
     fn new(start: Instant, size: &ValueSize, commands: usize) -> Self {
         let (turn, pending) = (Turn::new(size, commands), Few::with_capacity(commands));
-        Self { arrived: start, start, turn, rounds: Vec::new(), pending, long: Vec::new() }
+        let (rounds, long) = (Vec::new(), Vec::new());
+        Self { arrived: start, start, is_pipeline: commands > 1, turn, rounds, pending, long }
     }
 }
 

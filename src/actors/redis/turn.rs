@@ -6,7 +6,7 @@
 //!
 //! A unit becomes one entry, so its bytes are bounded, and so are the values that one turn asks for. What
 //! does not fit waits for the next turn, which begins when this one is answered: two units on their way
-//! to one group might overtake each other. Beside messages, so does what might go to another group.
+//! to one group might overtake each other. Beside messages and WAIT, so does what might go to another group.
 
 mod answers;
 #[cfg(test)]
@@ -83,8 +83,8 @@ pub(super) struct Turn {
     is_brief: bool,
     /// It has reads that go to the leader's node, though they have come by the cluster port.
     is_forwarded: bool,
-    /// It has a transaction with messages.
-    pub(super) publishes: bool,
+    /// It has messages or a WAIT, so its commands have to keep their order whatever their keys.
+    pub(super) is_ordered: bool,
     /// Its client is not to be sent to another node: see [`Mode::Onward`](crate::actors::router::Mode::Onward).
     pub(super) stays: bool,
     /// It has reads that are answered here though another node leads: writes beside them were sent away.
@@ -115,7 +115,7 @@ impl Turn {
             sealed: false,
             is_brief: false,
             is_forwarded: false,
-            publishes: false,
+            is_ordered: false,
             stays: false,
             is_of_replica: false,
             outlook: (0, 0),
@@ -182,8 +182,8 @@ impl Turn {
         let Some(target) = self.routed(router, || target_of(router, bucket)) else {
             return Err(command);
         };
-        let publishes = self.publishes || publishes(&command);
-        if publishes && !self.keeps_order(router, target) {
+        let is_ordered = self.is_ordered || publishes(&command);
+        if is_ordered && !self.keeps_order(router, target) {
             return Err(command);
         }
         let bytes = Ask::bytes_of(&command);
@@ -196,7 +196,7 @@ impl Turn {
         };
         self.values += values;
         self.strings += strings_of(&command);
-        self.publishes = publishes;
+        self.is_ordered = is_ordered;
         self.is_brief |= matches!(command, Command::Within { .. });
         self.push(unit, command, bytes);
         self.origins.push(Origin::Unit { unit, bucket });
@@ -217,7 +217,7 @@ impl Turn {
         }
         let targets = || Vec::from_iter(split.parts.iter().map(|it| target_of(router, it.bucket)));
         let Some(targets) = self.routed(router, targets) else { return Err(split) };
-        if self.publishes && !targets.iter().all(|target| self.keeps_order(router, *target)) {
+        if self.is_ordered && !targets.iter().all(|target| self.keeps_order(router, *target)) {
             return Err(split);
         }
         self.values += values;
@@ -252,6 +252,13 @@ impl Turn {
             return Some(look());
         }
         Some(look()).filter(|_| router.outlook() == self.outlook)
+    }
+
+    /// Whether its last command on keys is a write, behind which one without keys would be carried out.
+    pub(super) fn ends_with_write(&self, router: &Router) -> bool {
+        let [unit] = &self.units[..] else { return false };
+        unit.asks.last().is_some_and(|ask| ask.command.is_write())
+            && self.keeps_order(router, target_of(router, Bucket(0)))
     }
 
     /// Whether a command for this target is carried out behind all that are here, whatever their keys.

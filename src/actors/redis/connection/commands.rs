@@ -11,12 +11,15 @@ use crate::kv::parse::{
     ConnectionCommand, Parsed, Resolved, ServerCommand, parse_at_port, put_in_order, resolve,
 };
 use crate::kv::spec::Name;
-use crate::kv::{Command, News, Reply, ReplyError};
+use crate::kv::{Command, News, Reply, ReplyError, SAID_LEVEL};
 use crate::net::resp::Request;
 use crate::net::turnstile;
 use bytes::Bytes;
 use std::time::Instant;
 use tokio::io::{AsyncRead, AsyncWrite};
+
+/// A larger message is not worth its room in the log.
+const LOGGED_BYTES_MAX: usize = 32 * 1024;
 
 impl Connection {
     pub(super) async fn run<S: AsyncRead + AsyncWrite + Unpin>(
@@ -56,6 +59,13 @@ impl Connection {
             });
             let parsed =
                 admitted.and_then(|found| self.place(parse_at_port(found, words)?, database));
+            let parsed = match parsed {
+                Ok(Parsed::Publish(news)) if self.goes_with_write(&news, &batch) => {
+                    let commands = vec![Command::Publish(news)];
+                    Ok(Parsed::Data(Command::Together { watched: Vec::new(), commands }))
+                }
+                parsed => parsed,
+            };
             let is_message =
                 matches!(parsed, Ok(Parsed::Publish(_))) && !self.transaction.is_open();
             // Messages and other commands do not overtake each other.
@@ -101,6 +111,17 @@ impl Connection {
         self.flush(&mut batch, output).await
     }
 
+    /// Whether a message shares the commit of the write before it, as a transaction of its own. Else it waits for
+    /// that, and the next write for it. On the cluster port it would be sent to another node with the write.
+    fn goes_with_write(&self, news: &News, batch: &Batch) -> bool {
+        batch.turn.ends_with_write(&self.caller.router)
+            && news.bytes() <= LOGGED_BYTES_MAX
+            && self.caller.router.level() >= SAID_LEVEL
+            && !self.transaction.is_open()
+            && !self.caller.is_on_cluster_port()
+            && self.shared.health().have_all_room()
+    }
+
     /// Sends a message on its way, behind those of these rounds.
     pub(super) async fn publish(&self, news: News, rounds: &mut Vec<Round>) {
         rounds.push(Round::publish(&self.shared, news).await);
@@ -120,7 +141,8 @@ impl Connection {
         inlet: &mut Inlet,
         output: &mut Output<'_, S>,
     ) -> std::io::Result<bool> {
-        let is_traced = matches!(&parsed, Ok(Parsed::Data(command)) if self.wants_trace(command));
+        let is_traced =
+            matches!(&parsed, Ok(Parsed::Data(command)) if self.wants_trace(command, batch));
         if let Some(found) = found.filter(|_| parsed.is_ok() && !is_traced) {
             self.track(found, asked);
             self.audit(found);
@@ -129,7 +151,7 @@ impl Connection {
         // Clients send it to know that they have heard all messages. A monitor hears of its PING behind the reply.
         if is_ping
             && !self.is_monitor
-            && (batch.turn.publishes || self.caller.entry.ear.waiting() != Some(0))
+            && (batch.turn.is_ordered || self.caller.entry.ear.waiting() != Some(0))
         {
             self.flush(batch, output).await?;
             Box::pin(self.bring_news(output)).await?;
@@ -218,6 +240,13 @@ impl Connection {
             {
                 self.closing = true;
                 return Ok(unanswered(batch));
+            }
+            // Its reply leaves behind that of the write, which is on a majority by then.
+            Ok(Parsed::Server(command @ (ServerCommand::Wait { .. } | ServerCommand::WaitAof)))
+                if batch.turn.ends_with_write(&self.caller.router) =>
+            {
+                batch.turn.is_ordered = true;
+                batch.turn.ready(Box::pin(server::run(&self.caller, command)).await);
             }
             Ok(Parsed::Server(command)) => {
                 self.flush(batch, output).await?;

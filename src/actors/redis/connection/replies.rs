@@ -56,7 +56,7 @@ impl Connection {
         let began = std::mem::replace(&mut batch.start, Instant::now());
         let (took, count) = (batch.start - began, replies.len());
         self.note_slow(&batch.pending[..count], took);
-        self.track_again(&batch.pending[..count]);
+        self.track_again(batch, count);
         let mut answered = Answered::after(took, self.caller.login.policy.tuning.tracks_latency);
         let mut largest = 0;
         let is_alone = first == 0 && batch.pending.len() == 1;
@@ -67,6 +67,11 @@ impl Connection {
         {
             if pending.is(Name::Exec) {
                 reply = std::mem::take(&mut pending.within.form).answer(reply, Vec::new());
+            } else if let Reply::Array(only) = &mut reply
+                && (pending.is(Name::Publish) || pending.is(Name::SPublish))
+            {
+                // It has gone as a transaction.
+                reply = only.pop().unwrap_or(Reply::Nil);
             }
             let (arguments, database) = (&pending.request.arguments, pending.database);
             let is_stale = is_behind && !reply.is_too_large() && batch.turn.may_repeat(place);

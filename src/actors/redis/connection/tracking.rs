@@ -1,6 +1,6 @@
 //! CLIENT TRACKING of one connection: its mode, and which keys of its commands are noted.
 
-use super::{Batch, Connection, Pending};
+use super::{Batch, Connection};
 use crate::actors::redis::output::Output;
 use crate::actors::redis::{chores, settings};
 use crate::actors::trackers::Tracker;
@@ -158,9 +158,10 @@ impl Connection {
         self.tracking.as_ref().is_some_and(Tracking::notes_reads)
     }
 
-    /// These commands are about to be answered. A change that a read has seen already may have been heard of
+    /// So many commands are about to be answered. A change that a read has seen already may have been heard of
     /// meanwhile, and taken its note; in Redis that would have been told before the read.
-    pub(super) fn track_again(&self, turn: &[Pending]) {
+    pub(super) fn track_again(&self, batch: &Batch, count: usize) {
+        let turn = &batch.pending[..count];
         if self.tracking.is_none() || !turn.iter().any(|it| it.is_tracked) {
             return;
         }
@@ -169,10 +170,11 @@ impl Connection {
             let queued = pending.within.queued.iter().map(|it| (it.found, &it.words[..]));
             let own = pending.found.map(|found| (found, &pending.request.arguments[..]));
             for (spec, words) in queued.chain(own).map(|(found, words)| (found.spec(), words)) {
-                // Which of its keys a script reads is not known here.
-                if spec.is(flag::WRITE) || spec.is(flag::NO_MANDATORY_KEYS) {
+                // A trace has said which of its keys a script has read.
+                let is_script = spec.is(flag::NO_MANDATORY_KEYS);
+                if spec.is(flag::WRITE) || is_script && self.traces(batch) {
                     spec.keys_of(words).for_each(|key| _ = read.remove(key));
-                } else if spec.is(flag::READONLY) && pending.is_tracked {
+                } else if (is_script || spec.is(flag::READONLY)) && pending.is_tracked {
                     read.extend(spec.keys_of(words));
                 }
             }
@@ -192,9 +194,15 @@ impl Connection {
         }
     }
 
+    /// A trace takes a commit of its own, which in a pipeline costs more than some invalidations too many.
+    fn traces(&self, batch: &Batch) -> bool {
+        !batch.is_pipeline || self.has_no_loop()
+    }
+
     /// Whether it is a script of which it matters what it does with its keys, and the cluster can tell.
-    pub(super) fn wants_trace(&self, command: &Command) -> bool {
-        self.tracking.as_ref().is_some_and(|it| it.notes_reads() || it.options.no_loop)
+    pub(super) fn wants_trace(&self, command: &Command, batch: &Batch) -> bool {
+        (self.notes_reads() || self.has_no_loop())
+            && self.traces(batch)
             && command.is_traceable(self.caller.router.level())
     }
 
