@@ -303,3 +303,21 @@ fn metrics_that_nobody_reads_take_no_memory() {
     let grown = resident_bytes(process).saturating_sub(before);
     assert!(grown < 5_000_000, "{grown} bytes more after {commands} commands");
 }
+
+#[test]
+fn small_nodes_bear_many_clients_that_list_all_keys() {
+    const KEYS: usize = 40_000;
+    let Some(small) = Small::start("keys") else { return };
+    let mut writer = small.cluster.client(1);
+    for first in (0..KEYS).step_by(1_000) {
+        let pairs = String::from_iter((first..first + 1_000).map(|key| format!(" {key:0500} v")));
+        assert!(writer.line(&format!("MSET{pairs}")).is_ok());
+    }
+    thread::scope(|scope| {
+        for _ in 0..30 {
+            let mut client = small.cluster.client(2);
+            scope.spawn(move || assert_eq!(client.line("KEYS *").items().len(), KEYS));
+        }
+    });
+    small.check("30 lists of 20 MB");
+}

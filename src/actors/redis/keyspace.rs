@@ -8,6 +8,7 @@ mod groups;
 mod pages;
 
 use super::caller::Caller;
+use super::held::Held;
 use crate::ids::GroupId;
 use crate::kv::scan::{Form, pattern_in};
 use crate::kv::{ClusterWide, Command, Reply, ScanPage, ScriptCommand};
@@ -20,7 +21,7 @@ use std::collections::BTreeSet;
 /// RANDOMKEY asks so many groups that turn out to have no key.
 const DRAWS_MAX: usize = 4;
 
-pub(super) async fn run(caller: &Caller, command: ClusterWide) -> Reply {
+pub(super) async fn run(caller: &Caller, command: ClusterWide, room: &mut Held) -> Reply {
     let done = match command {
         ClusterWide::DbSize => {
             let total = |counts: Vec<(GroupId, u64)>| counts.iter().map(|(_, count)| count).sum();
@@ -30,7 +31,7 @@ pub(super) async fn run(caller: &Caller, command: ClusterWide) -> Reply {
         ClusterWide::FlushDatabase => flush::database(caller).await,
         ClusterWide::Swap(..) => unreachable!("it is a command of one group"),
         ClusterWide::RandomKey => random_key(caller).await,
-        ClusterWide::Keys { pattern } => keys(caller, pattern).await,
+        ClusterWide::Keys { pattern } => keys(caller, pattern, room).await,
         ClusterWide::Scan { cursor, count, pattern, kind } => {
             let pattern = pattern_in(caller.database, pattern);
             let wanted =

@@ -56,6 +56,8 @@ pub(crate) struct Registry {
     pub(super) following: Following,
     /// Held by who changes users or settings.
     pub(super) changing: tokio::sync::Mutex<()>,
+    /// Held by who makes a long reply to KEYS.
+    pub(super) listing: tokio::sync::Mutex<()>,
     /// The first port that is served starts them.
     pub(super) chores: Once,
     /// Connections that wait for something to take, for INFO.
@@ -182,6 +184,7 @@ impl Registry {
             pause: Pause::default(),
             following: Following::default(),
             changing: tokio::sync::Mutex::default(),
+            listing: tokio::sync::Mutex::default(),
             chores: Once::new(),
             blocked: AtomicUsize::new(0),
             impatient: AtomicUsize::new(0),

@@ -218,7 +218,8 @@ impl Connection {
             // What concerns more than its own keys waits for what came before it.
             Ok(Parsed::Cluster(command)) => {
                 self.flush(batch, output).await?;
-                batch.turn.ready(Box::pin(keyspace::run(&self.caller, command)).await);
+                let reply = Box::pin(self.ask_all_groups(command, output)).await?;
+                batch.turn.ready(reply);
             }
             Ok(Parsed::Script(command)) => {
                 self.flush(batch, output).await?;

@@ -4,12 +4,13 @@
 //! command must not be carried out behind one on its group that was sent away: so a client stays only for groups that
 //! have served it, and for keys that it watches.
 
+use super::waits::HALF_CLOSED;
 use super::{Batch, Connection};
 use crate::actors::redis::output::Output;
 use crate::actors::redis::turn::{Few, Turn};
-use crate::actors::redis::{cluster, together};
+use crate::actors::redis::{cluster, keyspace, together};
 use crate::ids::Bucket;
-use crate::kv::{Command, Reply, ReplyError};
+use crate::kv::{ClusterWide, Command, Reply, ReplyError};
 use std::time::Instant;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -112,6 +113,25 @@ impl Connection {
             assert!(taken.is_ok(), "an empty turn takes any command");
         }
         Ok(())
+    }
+
+    /// The reply to a command on all keys. KEYS may wait for others, so those of clients that give up must not pile up.
+    pub(super) async fn ask_all_groups<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        command: ClusterWide,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Result<Reply> {
+        let may_wait = matches!(command, ClusterWide::Keys { .. });
+        let given_up = async {
+            tokio::time::sleep(HALF_CLOSED).await;
+            output.given_up().await;
+        };
+        let reply = tokio::select! {
+            biased;
+            reply = keyspace::run(&self.caller, command, &mut self.answers) => reply,
+            () = given_up, if may_wait => Reply::Nil,
+        };
+        output.end_if_given_up().await.map(|()| reply)
     }
 
     /// Refuses what this cluster cannot carry out yet, or not as one command.

@@ -3,6 +3,7 @@
 use super::groups::{no_table, send, speaks_for};
 use crate::actors::redis::caller::Caller;
 use crate::actors::redis::cluster;
+use crate::actors::redis::held::Held;
 use crate::ids::{Bucket, GroupId};
 use crate::kv::scan::{Form, cursor, pattern_in, split};
 use crate::kv::{Command, Reply, ReplyError, ScanPage};
@@ -16,6 +17,8 @@ const KEYS_PAGE: u32 = 1_000;
 const RANGES_PER_STEP: usize = 16;
 /// Who wants all keys asks for so many ranges at once: moves scatter the buckets into thousands.
 const RANGES_AT_ONCE: usize = 32;
+/// Of lists up to so many bytes any number are made at a time.
+const SHORT_BYTES_MAX: usize = 1024 * 1024;
 /// The most that KEYS answers, bytes; use SCAN beyond.
 const KEYS_BYTES_MAX: usize = 256 * 1024 * 1024;
 
@@ -135,8 +138,10 @@ impl Walk {
     }
 }
 
-pub(super) async fn keys(caller: &Caller, pattern: Bytes) -> Result<Reply, Reply> {
-    let (mut found, mut bytes) = (Vec::new(), 0);
+/// Its size is known only at its end. Room that it took on the way would keep large values waiting for seconds, so long
+/// lists are made one at a time, and take their room then.
+pub(super) async fn keys(caller: &Caller, pattern: Bytes, room: &mut Held) -> Result<Reply, Reply> {
+    let (mut found, mut bytes, mut alone) = (Vec::new(), 0, None);
     let mut walk = Walk::begin(caller, KEYS_PAGE, pattern_in(caller.database, Some(pattern)))?;
     while let Some(keys) = walk.more(caller).await? {
         bytes += keys.iter().map(Reply::bytes).sum::<usize>();
@@ -144,6 +149,12 @@ pub(super) async fn keys(caller: &Caller, pattern: Bytes) -> Result<Reply, Reply
         if bytes > KEYS_BYTES_MAX {
             return Err(too_many());
         }
+        if bytes > SHORT_BYTES_MAX && alone.is_none() {
+            alone = Some(caller.port.registry.listing.lock().await);
+        }
+    }
+    if alone.is_some() {
+        room.hold(bytes + size_of_val(found.as_slice())).await;
     }
     Ok(Reply::Array(found))
 }
