@@ -7,7 +7,7 @@
 //! A leader whose own disk is slow or nearly full hands its lead to a voter that has everything and whose
 //! disk is not (the core does, see [`Raft::set_unfit`]); one whose disk is stuck steps down if the others can
 //! go on, as nobody may have everything while clients write. As long as a disk is slow or full, no lead is
-//! brought back to it.
+//! brought back to it. What a group takes while disks are full stands in `room`.
 
 mod room;
 #[cfg(test)]

@@ -118,7 +118,7 @@ impl Warden {
                 shared.peers.show_life(peer, || [frame.clone()]);
                 if fullness.is_low() && shared.peers.speaks(peer, SCANT_PROTOCOL) {
                     let scant = PeerMessage::Scant(fullness == Fullness::Scant);
-                    let _ = shared.peers.send(peer, Lane::Control, &scant);
+                    let _ = shared.peers.control(peer, &scant);
                 }
             }
         }
