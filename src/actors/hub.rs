@@ -4,6 +4,7 @@
 //! order of their group's log. Who does not take them is let go, so that a slow client costs a bounded amount of
 //! memory, and so do all together.
 
+use super::bridges::Bridges;
 use super::dates::Dates;
 use super::ear::{Ear, Heard, Kept};
 use super::tardy::Tardy;
@@ -35,6 +36,7 @@ pub(crate) struct Hub {
     /// Questions to other nodes, by number: who waits for the answers.
     asked: Mutex<BTreeMap<u64, Answers>>,
     tardy: Mutex<Tardy>,
+    bridges: Mutex<Bridges>,
     dates: Dates,
     /// Before this nobody has listened here.
     met: OnceLock<MonoMillis>,
@@ -54,6 +56,7 @@ impl Hub {
             last: AtomicU64::default(),
             asked: Mutex::default(),
             tardy: Mutex::default(),
+            bridges: Mutex::new(Bridges::new(getrandom::u64().unwrap_or_default())),
             dates: Dates::default(),
             met: OnceLock::new(),
         }
@@ -123,6 +126,13 @@ impl Hub {
         }
     }
 
+    /// Brings the listeners messages of which nobody asks who has heard them.
+    pub(super) fn publish(&self, news: Vec<News>) {
+        for one in news {
+            self.answer(&Question::Publish(one));
+        }
+    }
+
     /// Brings the listeners a message of this node itself.
     pub(crate) fn announce(&self, news: &News) {
         self.bring(news, &self.topics());
@@ -185,6 +195,11 @@ impl Hub {
     /// Nodes that have not answered lately.
     pub(super) fn tardy(&self) -> MutexGuard<'_, Tardy> {
         self.tardy.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The ways to nodes that this one does not reach.
+    pub(super) fn bridges(&self) -> MutexGuard<'_, Bridges> {
+        self.bridges.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Expects answers to a question: its number.

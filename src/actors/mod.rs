@@ -8,6 +8,8 @@
 pub mod apply;
 mod beat;
 pub mod board;
+mod bridges;
+mod bridging;
 mod bulletins;
 pub mod clocks;
 mod comparing;

@@ -2,11 +2,12 @@
 //! ports of other nodes tell this one.
 
 use crate::actors::board::Board;
+use crate::actors::bridging;
 use crate::actors::peers::frames_of;
 use crate::actors::shared::Shared;
 use crate::actors::tallies::{self, Counter};
 use crate::ids::{GroupId, Index, NodeId};
-use crate::kv::{Calls, EventClasses, Interest, News, Notices, Question};
+use crate::kv::{Calls, EventClasses, Interest, News, Notices};
 use crate::net::message::{PeerMessage, PortMessage, Tally};
 use crate::net::turnstile;
 use crate::shard::Table;
@@ -82,14 +83,10 @@ pub(super) fn publish(shared: &Shared, news: Vec<News>) {
     for news in frames(news, |one| one) {
         let message = PeerMessage::Ports(0, PortMessage::Events(news.clone()));
         // Without room they are lost, as any message may be.
-        shared.peers.control_each(shared.peers.connected(), &message);
-        publish_here(shared, news);
-    }
-}
-
-fn publish_here(shared: &Shared, news: Vec<News>) {
-    for one in news {
-        shared.hub.answer(&Question::Publish(one));
+        let peers = shared.peers.connected();
+        bridging::tell(shared, &peers, &message);
+        shared.peers.control_each(peers, &message);
+        shared.hub.publish(news);
     }
 }
 
@@ -121,7 +118,7 @@ pub(super) fn keeping_up(shared: &Shared) -> BTreeSet<GroupId> {
 /// A peer's ports have said something.
 pub(super) fn hear(shared: &Shared, from: NodeId, number: u64, message: PortMessage) {
     let numbers = match message {
-        PortMessage::Events(news) => return publish_here(shared, news),
+        PortMessage::Events(news) => return shared.hub.publish(news),
         PortMessage::Changed { group, index, keys } => {
             return invalidate(shared, group, index, keys.as_deref());
         }

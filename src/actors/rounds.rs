@@ -1,7 +1,7 @@
 //! Questions about listeners that go round all nodes, and messages, which are such.
 
 use crate::actors::shared::Shared;
-use crate::actors::{notices, tardy};
+use crate::actors::{bridging, notices, tardy};
 use crate::ids::NodeId;
 use crate::kv::{News, Question};
 use crate::net::message::{Bulletin, PUBSUB_PROTOCOL, PeerMessage, PortMessage, Tally};
@@ -115,7 +115,11 @@ impl Round {
         let mut peers = shared.peers.connected();
         peers.retain(|peer| shared.peers.speaks(*peer, PUBSUB_PROTOCOL));
         let mut missing = BTreeSet::from_iter(peers.iter().copied());
-        for untold in shared.peers.control_each(peers, &message(number)) {
+        let message = message(number);
+        if let PeerMessage::Ask(..) | PeerMessage::Ports(_, PortMessage::Bulletin(_)) = message {
+            missing.extend(bridging::tell(shared, &peers, &message));
+        }
+        for untold in shared.peers.control_each(peers, &message) {
             missing.remove(&untold);
         }
         let began = tokio::time::Instant::now();
@@ -166,7 +170,8 @@ impl Round {
             }
             Kind::Question => {
                 let is_new = |peer| self.shared.hub.tardy().is_new(peer, self.shared.mono());
-                self.missing.retain(|peer| !self.shared.is_mute(*peer) || is_new(*peer));
+                let first_hop = |peer| self.shared.hub.bridges().over(peer).unwrap_or(peer);
+                self.missing.retain(|peer| !self.shared.is_mute(first_hop(*peer)) || is_new(*peer));
             }
         }
         !self.missing.is_empty()

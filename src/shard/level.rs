@@ -36,7 +36,7 @@
 //! | 27 | `PeerMessage::Witnessed` |
 //! | 28 | entries of version 24; the names of consumers are kept by their numbers too; XPENDING and XINFO CONSUMERS count only for those who have entries |
 //! | 29 | `PeerMessage::Scant`; a replica on a full disk takes what its group waits for |
-//! | 30 | entries of version 25; `Reply::Postponed` |
+//! | 30 | entries of version 25; `Reply::Postponed`; `PeerMessage::Bridged` |
 
 /// The newest level that this program knows.
 pub const LEVEL_NEWEST: u32 = 30;

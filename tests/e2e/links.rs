@@ -18,7 +18,8 @@ use crate::port;
 use crate::reply::Reply;
 use crate::resp::{Client, request};
 use crate::status::{Group, Replica, Status};
-use crate::talk::{LIMIT, until};
+use crate::stop::Stop;
+use crate::talk::{LIMIT, eventually, until};
 
 /// Where others believe a node to be.
 const STAND_IN: &str = "127.0.0.3";
@@ -190,6 +191,49 @@ fn with_one_broken_link_every_key_is_reached_through_every_node() {
         assert_eq!(worker.read().expect("it is woken").items()[1].text(), "job");
     }
     breakable.heal();
+}
+
+#[test]
+fn messages_go_round_a_broken_link_once_and_in_their_order() {
+    let breakable = Breakable::start();
+    let [mut client, mut listener] =
+        [breakable.leader, 3 - breakable.leader].map(|node| breakable.cluster.client(node));
+    let mut counted = breakable.cluster.client(3 - breakable.leader);
+    assert!(client.line("CONFIG SET notify-keyspace-events E$").is_ok());
+    listener.line("PSUBSCRIBE *set");
+    counted.line("SUBSCRIBE counted");
+    let mut heard = || listener.read().expect("a message").items()[3].text();
+
+    breakable.set_broken(true);
+    eventually("it is counted", || client.line("PUBLISH counted x") == Reply::Integer(1));
+    assert_eq!(client.line("PUBSUB NUMPAT"), Reply::Integer(1));
+    for (line, message) in [
+        ("PUBLISH set plain", "plain"),
+        ("EVAL redis.call('publish','set','scripted') 0", "scripted"),
+        ("SET event v", "event"),
+    ] {
+        client.line(line);
+        assert_eq!(heard(), message);
+    }
+    let (stop, mut sent) = (Stop::new(), 0);
+    thread::scope(|scope| {
+        let _stops = stop.at_end();
+        scope.spawn(|| {
+            while !stop.told() {
+                sent += 1;
+                client.line(&format!("PUBLISH set {sent}"));
+            }
+        });
+        breakable.set_broken(false);
+        for (node, other) in [(1, 2), (2, 1)] {
+            let connected = format!("eraft_peer_connected{{peer=\"{other}\"}} 1");
+            let page = || breakable.cluster.http_get(node, "/metrics").1;
+            eventually("the link stands", || page().contains(&connected));
+        }
+    });
+    eventually("it is heard", || client.line("PUBLISH set end") == Reply::Integer(1));
+    let numbers = Vec::from_iter(std::iter::from_fn(|| heard().parse::<u64>().ok()));
+    assert!(!numbers.is_empty() && numbers.is_sorted_by(|one, next| one < next), "of {sent}");
 }
 
 #[test]

@@ -5,13 +5,13 @@
 
 use super::disk::DiskWatch;
 use super::watch::{Ended, WatchTurn};
-use crate::actors::beat;
 use crate::actors::group::event::{Event, Fullness};
 use crate::actors::metrics::{self, LivenessMetrics};
 use crate::actors::shared::Shared;
 use crate::actors::supervision::{Restarts, guarded};
 use crate::actors::tallies::Counter;
 use crate::actors::threads::LogHandle;
+use crate::actors::{beat, bridging};
 use crate::ids::{BootId, GroupId, NodeId};
 use crate::limits;
 use crate::net::message::{PeerMessage, Pulse, RaftFrame, SCANT_PROTOCOL};
@@ -121,6 +121,9 @@ impl Warden {
                     let _ = shared.peers.control(peer, &scant);
                 }
             }
+        }
+        if self.ticks.is_multiple_of(bridging::LOOK_TICKS) {
+            bridging::look(shared);
         }
         if self.ticks.is_multiple_of(limits::METRICS_TICKS) {
             shared.disk.log_bytes.store(self.seed.log.reader().bytes(), Relaxed);

@@ -2,6 +2,7 @@
 
 use super::admin::Admin;
 use super::birth::Birthplace;
+use crate::actors::bridging;
 use crate::actors::detours;
 use crate::actors::group::event::{Event, ReplyTo};
 use crate::actors::group::message::GroupMessage;
@@ -136,7 +137,9 @@ impl NodeInbound {
             | PeerMessage::Ports(..)
             | PeerMessage::Burdened(_)
             | PeerMessage::Scant(_)
+            | PeerMessage::Bridged(_)
                 if !counts => {}
+            PeerMessage::Bridged(bridged) => bridging::hear(&self.shared, from, bridged),
             PeerMessage::Scant(is_scant) => self.shared.watch().heard_scant(from, is_scant),
             PeerMessage::Enlist(info) => {
                 if self.shared.peers.links.disk(from) == Some(info.incarnation) {

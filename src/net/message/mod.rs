@@ -15,9 +15,9 @@ pub use admin::{
     TableAnswer,
 };
 pub use peer::{
-    AGES_PROTOCOL, BURDEN_PROTOCOL, Claim, DETOURS_PROTOCOL, GroupMessages, Identity,
-    LEADS_PROTOCOL, PeerMessage, Pulse, RaftFrame, SCANT_PROTOCOL, SnapshotFrame, WITNESS_PROTOCOL,
-    Witness,
+    AGES_PROTOCOL, BRIDGE_PROTOCOL, BURDEN_PROTOCOL, Bridged, Claim, DETOURS_PROTOCOL,
+    GroupMessages, Identity, LEADS_PROTOCOL, PeerMessage, Pulse, RaftFrame, SCANT_PROTOCOL,
+    SnapshotFrame, WITNESS_PROTOCOL, Witness,
 };
 pub use ports::{Bulletin, Date, Dated, PortMessage};
 pub use pubsub::{PUBSUB_PROTOCOL, Tally};

@@ -67,6 +67,8 @@ pub const BURDEN_PROTOCOL: u16 = 27;
 pub const WITNESS_PROTOCOL: u16 = 30;
 /// The first protocol with [`PeerMessage::Scant`].
 pub const SCANT_PROTOCOL: u16 = 32;
+/// The first protocol with [`PeerMessage::Bridged`].
+pub const BRIDGE_PROTOCOL: u16 = 33;
 
 /// Control lane: requests and their answers. Any of them may be lost.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -157,6 +159,21 @@ pub enum PeerMessage {
     /// With each pulse of a node whose disk is nearly full: whether it has room for deletes alone. Only to those who
     /// speak [`SCANT_PROTOCOL`].
     Scant(bool),
+    /// Only to those who speak [`BRIDGE_PROTOCOL`].
+    Bridged(Bridged),
+}
+
+/// For the listeners of a node that another does not reach, by way of a third.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Bridged {
+    /// Whose it is.
+    pub from: NodeId,
+    /// For whom.
+    pub to: NodeId,
+    /// Begins at random with its sender's process, and rises whenever that has found a way.
+    pub way: u64,
+    /// An encoded `Ask`, `Tell`, or `Ports` with events or a bulletin.
+    pub message: Bytes,
 }
 
 /// A replica has voted in no later term: see [`crate::raft::Raft::witness`].
