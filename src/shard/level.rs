@@ -37,9 +37,10 @@
 //! | 28 | entries of version 24; the names of consumers are kept by their numbers too; XPENDING and XINFO CONSUMERS count only for those who have entries |
 //! | 29 | `PeerMessage::Scant`; a replica on a full disk takes what its group waits for |
 //! | 30 | entries of version 25; `Reply::Postponed`; `PeerMessage::Bridged` |
+//! | 31 | entries of version 26; a small desk outlasts transactions, scripts and commands on other keys |
 
 /// The newest level that this program knows.
-pub const LEVEL_NEWEST: u32 = 30;
+pub const LEVEL_NEWEST: u32 = 31;
 /// The level from which on large rows are packed on disk (`store::state`).
 pub const PACKED_LEVEL: u32 = 2;
 /// The level from which on there are users and settings, and nodes tell each other which keys change.

@@ -1,5 +1,5 @@
 //! The keys that the present entry has taken into the hand: collections are changed there, and written once,
-//! when something else looks at the rows or the entry is over. So a thousand pushes to a list write its
+//! when something else looks at their rows or the entry is over. So a thousand pushes to a list write its
 //! last node once.
 
 use super::foresight::FORESEEN_NODES;
@@ -8,6 +8,7 @@ use super::slot::{Life, Slot};
 use super::state::Machine;
 use crate::controls::{Control, active};
 use crate::ids::{Bucket, Epoch};
+use crate::kv::command::Command;
 use crate::kv::events::Class;
 use crate::kv::keys::{Collection, Entry, Value};
 use crate::rows::Rows;
@@ -21,6 +22,10 @@ pub(super) const CHANGED_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// From these feature levels on.
 const DESK_LEVEL: u32 = 4;
 const NODES_LEVEL: u32 = 15;
+/// From this one on it outlasts commands that do not look at its keys, while it has no more bytes than these: to write
+/// them may count as the work of somebody else's script.
+const LASTING_LEVEL: u32 = 31;
+const LASTING_BYTES_MAX: usize = 1024 * 1024;
 
 /// A data row, and what happened to its key.
 pub(super) type RowEvent = (Vec<u8>, Class, &'static str);
@@ -55,6 +60,10 @@ impl Desk {
             || level >= NODES_LEVEL && self.node_bytes > CHANGED_BYTES_MAX
     }
 
+    pub(super) fn may_last(&self, level: u32) -> bool {
+        level >= LASTING_LEVEL && self.bytes + self.node_bytes <= LASTING_BYTES_MAX
+    }
+
     /// Notes the events of the last command, and which keys came and went with them.
     pub(super) fn tell(&mut self, notes: &Notes) {
         for (row, class, event) in self.events.drain(..) {
@@ -82,23 +91,78 @@ impl Desk {
     }
 }
 
+/// At which rows of keys a command looks. Those that it has within it are judged in their turn.
+enum Sight {
+    NoRow,
+    OwnKeys,
+    AnyRow,
+}
+
+fn sight(command: &Command) -> Sight {
+    match command {
+        Command::Together { watched, .. } if !watched.is_empty() => Sight::AnyRow,
+        Command::Together { .. } | Command::Publish(_) => Sight::NoRow,
+        Command::Get { .. }
+        | Command::Set { .. }
+        | Command::SetNx { .. }
+        | Command::GetDel { .. }
+        | Command::GetEx { .. }
+        | Command::IncrBy { .. }
+        | Command::MGet { .. }
+        | Command::MSet { .. }
+        | Command::Del { .. }
+        | Command::Exists { .. }
+        | Command::Type { .. }
+        | Command::Expire { .. }
+        | Command::Ttl { .. }
+        | Command::Persist { .. } => Sight::OwnKeys,
+        // One that only reads goes past the desk.
+        script if script.has_script() && script.is_write() => Sight::NoRow,
+        _ => Sight::AnyRow,
+    }
+}
+
 impl Machine {
-    /// Writes down what has changed on the desk.
-    pub(super) fn clear_desk(&mut self, rows: &mut impl Rows) {
+    /// Writes down what a command may look at that works on rows, and not on the desk.
+    pub(super) fn clear_desk_for(&mut self, rows: &mut impl Rows, command: &Command) {
         // Every key on it counts. Each command on strings comes by here.
         if self.desk.bytes == 0 {
             return;
         }
-        for (slot, entry) in std::mem::take(&mut self.desk).keys.into_values() {
-            let (is_changed, is_replaced) = entry.changes();
-            if !is_changed {
-                continue;
-            }
-            if is_replaced || active(Control::SweepLivingTree) {
-                self.abandon_tree(rows, &slot);
-            }
-            self.write_entry(rows, slot, entry);
+        match sight(command) {
+            _ if !self.desk.may_last(self.budget.level()) => self.clear_desk(rows),
+            Sight::AnyRow => self.clear_desk(rows),
+            Sight::OwnKeys => command.each_key(|key| self.take_off_desk(rows, key)),
+            Sight::NoRow => {}
         }
+    }
+
+    fn take_off_desk(&mut self, rows: &mut impl Rows, key: &[u8]) {
+        if !self.desk.keys.is_empty()
+            && let Ok((.., row)) = self.row_of(key)
+            && let Some((slot, entry)) = self.desk.keys.remove(&row)
+        {
+            self.desk.last = None;
+            self.write_if_changed(rows, slot, entry);
+        }
+    }
+
+    /// Writes down what has changed on the desk.
+    pub(super) fn clear_desk(&mut self, rows: &mut impl Rows) {
+        for (slot, entry) in std::mem::take(&mut self.desk).keys.into_values() {
+            self.write_if_changed(rows, slot, entry);
+        }
+    }
+
+    fn write_if_changed(&mut self, rows: &mut impl Rows, slot: Slot, entry: Entry) {
+        let (is_changed, is_replaced) = entry.changes();
+        if !is_changed {
+            return;
+        }
+        if is_replaced || active(Control::SweepLivingTree) {
+            self.abandon_tree(rows, &slot);
+        }
+        self.write_entry(rows, slot, entry);
     }
 
     pub(super) fn write_entry(&mut self, rows: &mut impl Rows, slot: Slot, mut entry: Entry) {

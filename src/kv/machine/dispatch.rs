@@ -8,6 +8,7 @@ use crate::database::DATABASES;
 use crate::kv::command::{Command, GetExpiry};
 use crate::kv::parse::chosen;
 use crate::kv::reply::{Reply, ReplyError};
+use crate::kv::spec::flag;
 use crate::kv::{ClusterWide, ScriptCommand, Words, decimal, exceeded, number};
 use crate::rows::Rows;
 use crate::time::UnixMillis;
@@ -41,7 +42,7 @@ impl Machine {
             return self.run_on_desk(rows, words);
         }
         if !active(Control::RowsBesideDesk) {
-            self.clear_desk(rows);
+            self.clear_desk_for(rows, command);
         }
         match command {
             Command::Together { watched, commands } => {
@@ -158,7 +159,9 @@ impl Machine {
             return self.budget.answered(answer);
         }
         // What several keys become may be large: it is counted before more comes.
-        if words.has_several_keys() {
+        let is_small =
+            || !words.spec().is(flag::DENYOOM) && self.desk.may_last(self.budget.level());
+        if words.has_several_keys() && !is_small() {
             self.clear_desk(rows);
         }
         answer

@@ -8,6 +8,7 @@ mod combined;
 mod consumers;
 mod counters;
 mod databases;
+mod desk;
 mod expiry;
 mod fields;
 mod fitting;

@@ -15,7 +15,7 @@ const DIGESTS: [&str; LEVEL_NEWEST as usize] = [
     "8d9a95bf", "8d9a95bf", "4ccd2c3d", "fb9bf145", "fb9bf145", "cf30196a", "8591bcd6", "9184c562",
     "9184c562", "9184c562", "9184c562", "9184c562", "9184c562", "9184c562", "9184c562", "9184c562",
     "9184c562", "9184c562", "ed3227b3", "ed3227b3", "ed3227b3", "9005d060", "5aaa7cab", "5aaa7cab",
-    "5aaa7cab", "5aaa7cab", "5aaa7cab", "306ad9e5", "306ad9e5", "306ad9e5",
+    "5aaa7cab", "5aaa7cab", "5aaa7cab", "306ad9e5", "306ad9e5", "306ad9e5", "a3048de4",
 ];
 
 /// A word of a command, drawn if it is one of the letters that `closed.txt` explains.
@@ -47,26 +47,37 @@ fn command(pattern: &str, dice: &mut Dice) -> Option<Command> {
     Some(command)
 }
 
-/// Of all replies, and of the rows now and then.
-fn digest(level: u32) -> String {
+/// The commands of `closed.txt` that a level knows.
+pub(super) fn patterns(level: u32) -> Vec<&'static str> {
     let lines = include_str!("closed.txt").lines().filter(|line| !line.starts_with('#'));
     let is_known = |pattern: &&str| {
         let drawn = (0..100).find_map(|seed| command(pattern, &mut Dice::new(seed)));
         drawn.expect(pattern).is_known(level)
     };
-    let patterns = Vec::from_iter(lines.flat_map(|line| line.split(", ")).filter(is_known));
+    lines.flat_map(|line| line.split(", ")).filter(is_known).collect()
+}
+
+/// About ten of them.
+pub(super) fn drawn(patterns: &[&str], dice: &mut Dice) -> Vec<Command> {
+    let one = |_| command(patterns[dice.below(patterns.len() as u64) as usize], dice);
+    (0..10).filter_map(one).collect()
+}
+
+pub(super) fn replica() -> Replica {
     let (mut rows, genesis) =
         (MemoryRows::default(), Genesis { value_bytes_max: 1 << 20, ..genesis(0..BUCKETS) });
     let machine = Machine::create(GROUP, GENERATION, &mut rows, &genesis);
-    let mut replica = Replica { group: GROUP, rows, machine, time: START };
+    Replica { group: GROUP, rows, machine, time: START }
+}
+
+/// Of all replies, and of the rows now and then.
+fn digest(level: u32) -> String {
+    let (patterns, mut replica) = (patterns(level), replica());
     let (mut dice, mut digest) = (Dice::new(1), sha1_smol::Sha1::new());
     for number in 1..=2_000 {
         replica.time += dice.below(7);
         let mut entry = EntryBuilder::new(UnixMillis(replica.time)).of_level(level);
-        let drawn = (0..10).filter_map(|_| {
-            command(patterns[dice.below(patterns.len() as u64) as usize], &mut dice)
-        });
-        let commands = Vec::from_iter(drawn);
+        let commands = drawn(&patterns, &mut dice);
         let together = Command::Together { watched: Vec::new(), commands: commands.clone() };
         if number % 7 == 0 && together.is_known(level) {
             entry.push(&together, None);
