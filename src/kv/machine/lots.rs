@@ -3,7 +3,7 @@
 use super::buckets::BucketState;
 use super::fault::Answer;
 use super::state::Machine;
-use super::whole::APART_LEVEL;
+use super::whole::{APART_LEVEL, OTHERS_PER_LOOK};
 use crate::chance::mixed;
 use crate::database::{self, DATABASES};
 use crate::effort::Cost;
@@ -17,8 +17,6 @@ use std::ops::ControlFlow;
 
 /// Rows that RANDOMKEY looks at until one has not expired.
 const RANDOM_LOOKS_MAX: usize = 1_000;
-/// So many keys of other databases count as one of those.
-const OTHERS_PER_LOOK: usize = 100;
 
 /// What has been counted for a draw, and serves the next ones: INFO makes hundreds at a time.
 #[derive(Debug, Default)]

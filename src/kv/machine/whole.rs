@@ -27,6 +27,10 @@ const ROW_STEPS: u64 = 20;
 const PASSING_LEVEL: u32 = 11;
 /// From this one on a pattern of database 0 names no other, and RANDOMKEY passes over keys of others.
 pub(super) const APART_LEVEL: u32 = 14;
+/// So many keys of other databases count as one that is looked at; in a page from this feature level on, or a small
+/// database beside a large one would take as many steps as that.
+pub(super) const OTHERS_PER_LOOK: usize = 100;
+const OTHERS_LEVEL: u32 = 31;
 
 impl Machine {
     /// Refuses what concerns all keys if other groups have some.
@@ -129,6 +133,11 @@ impl Machine {
                 && pattern.is_none_or(|(_, glob)| glob::matches_with(glob, key, &self.effort))
         };
         let count = usize::try_from(page.count).unwrap_or(PAGE_KEYS_MAX).clamp(1, PAGE_KEYS_MAX);
+        let own_weight = match self.budget.level() {
+            ..OTHERS_LEVEL => 1,
+            _ => OTHERS_PER_LOOK.min(PAGE_KEYS_MAX / count),
+        };
+        let looks_max = count * own_weight;
         let (mut from, mut from_hash) = split(page.cursor);
         let mut keys = Vec::new();
         let (mut looks, mut bytes) = (0, 0);
@@ -153,19 +162,19 @@ impl Machine {
                 (from, from_hash) = (Bucket(bucket.0 + 1), 0);
                 continue;
             }
-            if looks >= count || bytes >= PAGE_BYTES_MAX {
+            if looks >= looks_max || bytes >= PAGE_BYTES_MAX {
                 return Ok(scan_reply(cursor(bucket, from_hash), keys));
             }
             let (mut before, mut next) = (None, None);
             self.walk(rows, (bucket, state), from_hash, |hash, key, live| {
-                let full = looks >= count || bytes >= PAGE_BYTES_MAX;
+                let full = looks >= looks_max || bytes >= PAGE_BYTES_MAX;
                 if full && form.tells_apart(before, hash) {
                     next = Some(hash);
                     return ControlFlow::Break(());
                 }
                 before = Some(hash);
-                looks += 1;
                 let (home, key) = database::split(key);
+                looks += if home == database { own_weight } else { 1 };
                 if home == database && live.is_some_and(|value| is_wanted(key, value)) {
                     bytes += key.len();
                     keys.push(Reply::Bulk(Bytes::copy_from_slice(key)));

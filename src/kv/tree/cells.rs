@@ -151,6 +151,12 @@ pub(super) fn cells(page: &[u8], from: usize) -> impl Iterator<Item = Cell<'_>> 
     })
 }
 
+/// Bytes of a text with its length.
+#[inline]
+pub(super) fn text_bytes(text: &[u8]) -> usize {
+    length_of(text.len() as u64) + text.len()
+}
+
 /// Whether it has more than one cell.
 #[inline]
 pub(super) fn has_several(page: &[u8]) -> bool {
@@ -238,7 +244,7 @@ fn halve(ends: &[usize], from: usize, most: usize, least: usize, borders: &mut V
 }
 
 /// The shortest start of a key that is greater than the one before it.
-fn shortest<'a>(before: &[u8], key: &'a [u8]) -> &'a [u8] {
+pub(super) fn shortest<'a>(before: &[u8], key: &'a [u8]) -> &'a [u8] {
     let same = before.iter().zip(key).take_while(|(one, other)| one == other).count();
     &key[..key.len().min(same + 1)]
 }

@@ -1,8 +1,8 @@
 //! Changes of a tree: down to the leaf, and back up through what that does to the nodes above it.
 
 use super::cells::{
-    BEGIN, Cut, INNER, LEAF, Piece, cell, cells, has_halves, has_several, pieces, put_child,
-    search_cost,
+    BEGIN, Cell, Cut, INNER, LEAF, Piece, cell, cells, has_halves, has_several, pieces, put_child,
+    put_text, search_cost, shortest, text_bytes,
 };
 use super::page::Page;
 use super::search::{Seek, child_at, place};
@@ -18,6 +18,9 @@ const PAIRS_LEVEL: u32 = 13;
 /// From this one on a large element is never in its key's row, which EXPIRE and RENAME write again.
 const APART_LEVEL: u32 = 23;
 const APART_BYTES: usize = 64 * 1024;
+/// From this one on neighbours, which may be large, are left alone: a node that grows looks for none to join, and a new
+/// element does not go into a leaf from which it would be cut off again.
+const NEIGHBOURS_LEVEL: u32 = 31;
 
 /// What is done at a place.
 enum Change<'a> {
@@ -53,6 +56,17 @@ struct Work<'a, 'b> {
 struct Edges {
     first: bool,
     last: bool,
+}
+
+impl Edges {
+    /// How nodes are cut for an element that is put there into a leaf.
+    fn cut(self, leaf: &[u8], at: usize) -> Cut {
+        match self {
+            Self { last: true, .. } if at == leaf.len() => Cut::Last,
+            Self { first: true, .. } if at == BEGIN => Cut::First,
+            _ => Cut::Halves,
+        }
+    }
 }
 
 impl Writer<'_> {
@@ -158,21 +172,31 @@ impl Work<'_, '_> {
                 child_at(page, rank, count).map(|(cell, rank)| (cell, Seek::Rank(rank)))
             }
         };
-        let (cell, seek) = found.ok_or(DamagedRow("collections"))?;
-        let (place, number, held) = (cell.start..cell.end, cell.number, cell.count);
+        let (child, seek) = found.ok_or(DamagedRow("collections"))?;
+        let (place, number, held) = (child.start..child.end, child.number, child.count);
         let edges = Edges {
             first: edges.first && place.start == BEGIN,
             last: edges.last && place.end == page.len(),
         };
         let (taken, mut below) = self.trunk.take(self.nodes, number)?;
         let size = below.len();
+        if size > NODE_BYTES_MAX
+            && let Some(child) = cell(page, place.start)
+            && let Some(children) = self.put_beside(child, &below, seek, edges)
+        {
+            self.trunk.put(taken, below);
+            page.replace(place, &children);
+            return Ok(1);
+        }
         let delta = self.descend(&mut below, held, seek, edges)?;
         if delta == 0 && below.len() == size {
             self.trunk.put(taken, below);
             return Ok(0);
         }
         let count = held.saturating_add_signed(delta);
-        if !(NODE_BYTES_MIN..=NODE_BYTES_MAX).contains(&below.len())
+        let may_join = below.len() < NODE_BYTES_MIN
+            && (below.len() <= size || self.nodes.level() < NEIGHBOURS_LEVEL);
+        if (may_join || below.len() > NODE_BYTES_MAX)
             && self.reshape(page, place.start, &below, count)?
         {
             return Ok(delta);
@@ -182,6 +206,39 @@ impl Work<'_, '_> {
             page.recount(place.start, number, held, count);
         }
         Ok(delta)
+    }
+
+    /// If a new element is for a leaf that one element fills, it gets a leaf of its own: both, as children.
+    #[inline(never)]
+    fn put_beside(
+        &mut self,
+        child: Cell<'_>,
+        full: &Page,
+        seek: Seek<'_>,
+        edges: Edges,
+    ) -> Option<Vec<u8>> {
+        let Change::Put { key, value } = self.change else { return None };
+        if full.first() != Some(&LEAF) || child.count != 1 || self.nodes.level() < NEIGHBOURS_LEVEL
+        {
+            return None;
+        }
+        let (at, _, met) = place(full, seek, 1);
+        if met && matches!(seek, Seek::Key(_)) {
+            return None;
+        }
+        let old = (child.number, cell(full, BEGIN)?.key);
+        let mut leaf = Vec::with_capacity(BEGIN + text_bytes(key) + text_bytes(value));
+        leaf.push(LEAF);
+        put_text(key, &mut leaf);
+        put_text(value, &mut leaf);
+        let new = (self.trunk.add(leaf), key);
+        let [(first, before), (second, behind)] = if at == BEGIN { [new, old] } else { [old, new] };
+        let mut children = Vec::new();
+        put_child(first, 1, child.key, &mut children);
+        put_child(second, 1, shortest(before, behind), &mut children);
+        self.nodes.effort().spend(Cost::Touch);
+        self.cut = edges.cut(full, at);
+        Some(children)
     }
 
     #[inline(never)]
@@ -207,11 +264,7 @@ impl Work<'_, '_> {
                     }
                     return 0;
                 }
-                self.cut = match edges {
-                    Edges { last: true, .. } if at == page.len() => Cut::Last,
-                    Edges { first: true, .. } if at == BEGIN => Cut::First,
-                    _ => Cut::Halves,
-                };
+                self.cut = edges.cut(page, at);
                 page.put_element(at..at, key, value);
                 1
             }

@@ -8,8 +8,8 @@
 //!              node 7: leaf of up to 1 KiB      node 9: leaf …
 //! ```
 //! A B+ tree with counts: elements are found by key or by place. A full node is halved; at either edge
-//! only the newest element goes over, so queues have full nodes. A small node joins a neighbour if both
-//! fit one; a root's only child takes its place. An element that is larger than a node stands alone,
+//! only the newest element goes over, so queues have full nodes. A node that becomes small joins a neighbour
+//! if both fit one; a root's only child takes its place. An element that is larger than a node stands alone,
 //! one of over 64 KiB never in the root; an inner node with long keys has up to three children, whatever
 //! their size.
 
@@ -125,14 +125,32 @@ impl<'a> Reader<'a> {
 
     /// The value of this key.
     pub(in crate::kv) fn get(self, key: &[u8]) -> Result<Option<Bytes>, Fault> {
+        Ok(self.value_in(&*self.leaf_of(key)?, key))
+    }
+
+    /// The same for one key after the other, most of which are in the leaf of the one before.
+    pub(in crate::kv) fn getter(self) -> impl FnMut(&[u8]) -> Result<Option<Bytes>, Fault> {
+        let mut last: Option<Seen<'a>> = None;
+        move |key| match last.as_ref().and_then(|leaf| self.value_in(leaf, key)) {
+            None => Ok(self.value_in(last.insert(self.leaf_of(key)?), key)),
+            found => Ok(found),
+        }
+    }
+
+    #[inline]
+    fn leaf_of(self, key: &[u8]) -> Result<Seen<'a>, Fault> {
         let mut page = self.tree.root.look();
         while page.first() != Some(&LEAF) {
             let next = page.child_of(key).ok_or(DamagedRow("collections"))?.number;
             page = self.trunk.look(self.nodes, next)?;
         }
-        self.nodes.effort().spend(search_cost(&page));
-        let (at, _, found) = place(&page, Seek::Key(key), 0);
-        Ok(if found { cell(&page, at).map(|cell| page.part(cell.value)) } else { None })
+        Ok(page)
+    }
+
+    fn value_in(self, leaf: &Page, key: &[u8]) -> Option<Bytes> {
+        self.nodes.effort().spend(search_cost(leaf));
+        let (at, _, found) = place(leaf, Seek::Key(key), 0);
+        if found { cell(leaf, at).map(|cell| leaf.part(cell.value)) } else { None }
     }
 
     /// How many elements are before this key, and whether it is there.

@@ -2,7 +2,7 @@
 //!
 //! Must hold: its signposts, if it has any, are those of its present bytes.
 
-use super::cells::{BEGIN, Cell, LEAF, Varint, fill, length_of};
+use super::cells::{BEGIN, Cell, LEAF, Varint, fill, length_of, text_bytes};
 use super::{search, signposts};
 use crate::rows::Signposts;
 use bytes::Bytes;
@@ -170,9 +170,8 @@ impl Page {
 
     /// Puts an element in the place of these bytes.
     pub(super) fn put_element(&mut self, place: Range<usize>, key: &[u8], value: &[u8]) {
-        let written = |text: &[u8]| length_of(text.len() as u64) + text.len();
-        let room = self.make_room(place, written(key) + written(value));
-        let (first, second) = room.split_at_mut(written(key));
+        let room = self.make_room(place, text_bytes(key) + text_bytes(value));
+        let (first, second) = room.split_at_mut(text_bytes(key));
         fill(first, key);
         fill(second, value);
     }

@@ -98,10 +98,13 @@ enum Step {
     Store,
 }
 
+fn length() -> impl Strategy<Value = u16> {
+    prop_oneof![12 => 0..60u16, 1 => 0..3000u16]
+}
+
 fn steps() -> impl Strategy<Value = Vec<Step>> {
-    let length = prop_oneof![12 => 0..60u16, 1 => 0..3000u16];
     let step = prop_oneof![
-        8 => (0..900u16, length).prop_map(|(key, length)| Step::Set(key, length)),
+        8 => (0..900u16, length()).prop_map(|(key, length)| Step::Set(key, length)),
         3 => (0..900u16).prop_map(Step::Remove),
         1 => (any::<u16>(), 0..60u8).prop_map(|(place, count)| Step::Take(place, count)),
         1 => Just(Step::Store),
@@ -163,7 +166,7 @@ proptest! {
     }
 
     #[test]
-    fn a_tree_is_a_list(steps in prop::collection::vec((any::<u16>(), 0..5u8, 0..90u16), 1..900)) {
+    fn a_tree_is_a_list(steps in prop::collection::vec((any::<u16>(), 0..5u8, length()), 1..900)) {
         let (mut tree, mut model) = (Grown::default(), Vec::<Vec<u8>>::new());
         for (at, (place, what, length)) in steps.into_iter().enumerate() {
             let value = [at.to_string().into_bytes(), vec![b'x'; length.into()]].concat();
@@ -226,6 +229,19 @@ fn queues_have_full_nodes_and_leave_nothing() {
     }
     assert_eq!((tree.tree.len(), tree.store.0.len(), tree.trunk.bytes), (0, 0, 0));
     assert!(tree.tree.is_lone());
+}
+
+#[test]
+fn a_large_element_is_not_written_again_for_its_neighbours() {
+    let mut tree = Grown::default();
+    tree.writer().set(b"m", &[0; 100_000]).unwrap();
+    for key in [b"a", b"z", b"n", b"l"] {
+        tree.store();
+        assert!(!tree.writer().set(key, b"small").unwrap());
+        let written = tree.trunk.clone().take_changed();
+        assert!(written.values().flatten().all(|node| node.len() < 100));
+    }
+    assert_eq!(Vec::from_iter(tree.elements(0, false).iter().map(|(key, _)| key[0])), b"almnz");
 }
 
 #[test]

@@ -78,3 +78,11 @@ fn a_name_goes_with_its_consumer_and_with_its_group() {
         assert!(!is_stored_after(removal), "{removal}");
     }
 }
+
+#[test]
+fn who_finds_nothing_reads_few_rows() {
+    let replica = stream([LEVEL; 3]);
+    assert_eq!(asked(&replica, "XREAD STREAMS k 500"), (Reply::NilArray, 1));
+    let (idle, rows) = asked(&replica, "XPENDING k g IDLE 9000 - + 10 a");
+    assert!(idle == Reply::Array(Vec::new()) && rows < 100, "{rows} rows for 300 entries");
+}

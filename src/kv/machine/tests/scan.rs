@@ -210,3 +210,16 @@ fn a_cursor_may_be_a_number_of_lua_and_gets_on_among_keys_whose_hashes_begin_ali
         assert!(matches!(run(18, &counts), Reply::Error(error) if error.text.contains("cursor")));
     }
 }
+
+#[test]
+fn keys_of_other_databases_do_not_use_up_a_page() {
+    let mut replica = Replica::new();
+    for number in 0..305 {
+        let mut set = set(&format!("{{a}}{number}"), "v");
+        set.place_in(u8::from(number >= 5));
+        replica.run(set);
+    }
+    let page = ScanPage { cursor: 0, until: BUCKETS, count: 10, pattern: None, kind: None };
+    let Reply::Array(page) = replica.read(&Command::Scan(page)) else { panic!("no page") };
+    assert!(matches!(&page[..], [Reply::Integer(0), Reply::Array(keys)] if keys.len() == 5));
+}

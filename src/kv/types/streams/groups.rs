@@ -10,7 +10,7 @@
 //! Groups and consumers are numbered, so that a name costs nothing for each entry. What is pending stands there twice:
 //! by its id, and by who has it.
 
-use super::held::Stream;
+use super::held::{SPARING_LEVEL, Stream};
 use super::id::{Id, id_of};
 use crate::kv::answer::{DamagedRow, Fault};
 use crate::kv::events::Class;
@@ -387,13 +387,15 @@ impl Stream<'_> {
         from: Id,
         each: &mut dyn FnMut(Id, Pending) -> Result<bool, Fault>,
     ) -> Result<(), Fault> {
+        let Some(groups) = self.held.index_reader(self.ground) else { return Ok(()) };
+        let (mut get, is_sparing) = (groups.getter(), self.ground.level() >= SPARING_LEVEL);
         self.each(&start_of(group, of), &from.to_be_bytes(), &mut |id, value| {
-            let id = id_of(id);
-            let pending = match of {
-                Some(_) => self.pending(group, id)?.ok_or_else(damaged)?,
-                None => Pending::read(value)?,
-            };
-            each(id, pending)
+            if of.is_none() {
+                return each(id_of(id), Pending::read(value)?);
+            }
+            let key = key(PENDING, &[group.number], id);
+            let value = if is_sparing { get(&key) } else { groups.get(&key) }?;
+            each(id_of(id), Pending::read(&value.ok_or_else(damaged)?)?)
         })
     }
 

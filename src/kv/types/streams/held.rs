@@ -14,6 +14,8 @@ pub(super) const BLOCK: u64 = 100;
 const BLOCK_BYTES: u64 = 4096;
 /// From this feature level on the bytes count, and a group knows what a trim took before it came to it.
 pub(super) const TRIMS_LEVEL: u32 = 19;
+/// From this one on fewer nodes are read for the same answers. That is work, which all replicas have to count alike.
+pub(super) const SPARING_LEVEL: u32 = 31;
 
 /// See the module's first lines.
 pub(super) struct Stream<'a> {
@@ -76,6 +78,11 @@ impl<'a> Stream<'a> {
             false
         })?;
         Ok(found)
+    }
+
+    /// Whether it is known without a look at the last entry, which may be large, that none is behind this id.
+    pub(super) fn ends_by(&self, id: Id) -> bool {
+        self.ground.level() >= SPARING_LEVEL && self.held.history().last <= id
     }
 
     /// Adds an entry of fields and values.

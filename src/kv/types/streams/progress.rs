@@ -2,7 +2,7 @@
 //! can count.
 
 use super::groups::Group;
-use super::held::{Stream, TRIMS_LEVEL};
+use super::held::{SPARING_LEVEL, Stream, TRIMS_LEVEL};
 use super::id::Id;
 use crate::kv::answer::Fault;
 
@@ -19,15 +19,31 @@ pub(super) struct Course {
 
 impl Course {
     pub(super) fn of(stream: &Stream<'_>) -> Result<Self, Fault> {
+        Ok(Self { first: stream.edge(false)?.unwrap_or(0), ..Self::without_first(stream) })
+    }
+
+    /// Enough to [advance](Self::advance) this group. Unless it has missed entries, that needs no look at the first.
+    pub(super) fn for_advance(stream: &Stream<'_>, group: Group) -> Result<Self, Fault> {
+        let course = Self::without_first(stream);
+        let gone = course.added.saturating_sub(course.length);
+        let counts_on = course.deleted == 0 && group.read >= Some(gone);
+        if counts_on && stream.ground.level() >= SPARING_LEVEL {
+            Ok(course)
+        } else {
+            Self::of(stream)
+        }
+    }
+
+    fn without_first(stream: &Stream<'_>) -> Self {
         let history = stream.held.history();
-        Ok(Self {
+        Self {
             length: stream.held.len(),
-            first: stream.edge(false)?.unwrap_or(0),
+            first: 0,
             last: history.last,
             deleted: history.deleted,
             added: history.added,
             sees_trims: stream.ground.level() >= TRIMS_LEVEL,
-        })
+        }
     }
 
     /// Whether entries were deleted from that id on, among those that are there.

@@ -137,7 +137,7 @@ pub(super) fn xread(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     for (name, behind) in request.streams.iter().zip(behind) {
         let (entry, ground) = keys.open(name)?;
         let Some(stream) = Stream::find(entry, ground)? else { continue };
-        if stream.edge(true)?.is_none_or(|top| top <= behind) {
+        if stream.ends_by(behind) || stream.edge(true)?.is_none_or(|top| top <= behind) {
             continue;
         }
         let entries = stream.list(Span::behind(behind, request.most))?;
@@ -248,6 +248,7 @@ fn share(
     // One for each that is found; `None` if it was deleted meanwhile.
     let mut ids = Vec::new();
     match from {
+        From::News if stream.ends_by(behind) => return Ok(none),
         From::News => {
             stream.read(Span::behind(behind, most), &mut found, |id| ids.push(Some(id)))?
         }
@@ -282,7 +283,7 @@ fn deliver(
     if share.ids.is_empty() && stream.ground.level() >= FITTING_LEVEL {
         return stream.see_consumer(group, name).map(drop);
     }
-    let (time, course) = (stream.ground.time().0, Course::of(stream)?);
+    let (time, course) = (stream.ground.time().0, Course::for_advance(stream, group)?);
     let consumer = stream.see_consumer(group, name)?;
     for id in &share.ids {
         let before = match (share.from, settled) {
