@@ -9,7 +9,7 @@ use super::dates::Dates;
 use super::ear::{Ear, Heard, Kept};
 use super::tardy::Tardy;
 use crate::ids::NodeId;
-use crate::kv::{News, Question, Topic, glob};
+use crate::kv::{Command, News, Question, Topic, glob};
 use crate::net::message::{Bulletin, Tally};
 use crate::time::MonoMillis;
 use bytes::Bytes;
@@ -115,15 +115,22 @@ impl Hub {
                 Tally::Names(names.filter(fits).cloned().collect())
             }
             Question::Listeners { channels, is_sharded } => {
-                let kind = kind(*is_sharded);
-                let count =
-                    |channel: &Bytes| topics.get(&(kind, channel.clone())).map_or(0, BTreeMap::len);
-                Tally::Numbers(channels.iter().map(|channel| count(channel) as u64).collect())
+                let count = |channel| listeners(&topics, channel, *is_sharded) as u64;
+                Tally::Numbers(channels.iter().map(count).collect())
             }
             Question::Patterns => {
                 Tally::Names(all(Topic::Pattern).map(|((_, name), _)| name.clone()).collect())
             }
         }
+    }
+
+    /// Tells the scripts of a command who listens here. Not by patterns: each would be tried on each of their words.
+    pub(crate) fn with_audience(&self, command: Command) -> Command {
+        if self.count(Topic::Channel) + self.count(Topic::Sharded) == 0 {
+            return command;
+        }
+        let topics = self.topics();
+        command.heard(&|channel, is_sharded| listeners(&topics, channel, is_sharded))
     }
 
     /// Brings the listeners messages of which nobody asks who has heard them.
@@ -221,6 +228,10 @@ impl Hub {
 
 fn kind(is_sharded: bool) -> Topic {
     if is_sharded { Topic::Sharded } else { Topic::Channel }
+}
+
+fn listeners(topics: &Topics, channel: &Bytes, is_sharded: bool) -> usize {
+    topics.get(&(kind(is_sharded), channel.clone())).map_or(0, BTreeMap::len)
 }
 
 /// All topics of a kind stand together.

@@ -9,6 +9,7 @@ mod levels;
 mod options;
 
 use super::acl::Rights;
+use super::audience::{Audience, Counter};
 use super::eval::{Eval, ScriptCommand};
 use super::functions::FunctionCommand;
 use super::pubsub::News;
@@ -233,6 +234,11 @@ pub enum Command {
     ServedSizes,
     /// PUBLISH within a transaction that writes: see [`super::Said`]. From feature level 24 on.
     Publish(News),
+    /// A script or a function that names channels to which somebody listens. From feature level 31 on.
+    Heard {
+        audience: Audience,
+        command: Box<Command>,
+    },
 }
 
 impl Command {
@@ -250,13 +256,29 @@ impl Command {
     #[must_use]
     pub fn limited(self, rights: &Rights) -> Self {
         match self {
-            Self::Eval(_) | Self::Call { .. } | Self::Whole { .. } => {
+            Self::Eval(_) | Self::Call { .. } | Self::Heard { .. } | Self::Whole { .. } => {
                 Self::Limited { rights: Box::new(rights.clone()), command: Box::new(self) }
             }
             Self::Traced(command) => Self::Traced(Box::new(command.limited(rights))),
             Self::Together { watched, commands } => {
                 let commands =
                     commands.into_iter().map(|command| command.limited(rights)).collect();
+                Self::Together { watched, commands }
+            }
+            command => command,
+        }
+    }
+
+    /// The same with the [`Audience`] of each script. It must not be [limited](Self::limited) yet.
+    pub(crate) fn heard(self, counter: Counter<'_>) -> Self {
+        match self {
+            Self::Eval(ref eval) | Self::Call { ref eval, .. } if !eval.is_read_only => {
+                let Some(audience) = Audience::of(eval, counter) else { return self };
+                Self::Heard { audience, command: Box::new(self) }
+            }
+            Self::Traced(command) => Self::Traced(Box::new(command.heard(counter))),
+            Self::Together { watched, commands } => {
+                let commands = commands.into_iter().map(|command| command.heard(counter)).collect();
                 Self::Together { watched, commands }
             }
             command => command,
@@ -271,7 +293,9 @@ impl Command {
                 commands.iter_mut().for_each(|command| command.draw(random));
             }
             Self::Eval(eval) | Self::Call { eval, .. } => eval.random = random(),
-            Self::Limited { command, .. } | Self::Traced(command) => command.draw(random),
+            Self::Limited { command, .. } | Self::Heard { command, .. } | Self::Traced(command) => {
+                command.draw(random)
+            }
             Self::Whole { random: drawn, .. } | Self::RandomKeyOf { random: drawn, .. } => {
                 *drawn = random();
             }
@@ -302,7 +326,9 @@ impl Command {
             | Self::Flush => true,
             Self::GetEx { expiry, .. } => *expiry != GetExpiry::Keep,
             Self::Eval(eval) | Self::Call { eval, .. } => !eval.is_read_only,
-            Self::Limited { command, .. } | Self::Traced(command) => command.is_write(),
+            Self::Limited { command, .. } | Self::Heard { command, .. } | Self::Traced(command) => {
+                command.is_write()
+            }
             Self::Script(ScriptCommand::Function(command)) => command.is_write(),
             Self::Script(command) => !matches!(command, ScriptCommand::Exists(_)),
             Self::Whole { what, .. } => {
@@ -351,7 +377,9 @@ impl Command {
     fn may_grow(&self, with_scripts: bool) -> bool {
         match self {
             Self::Words(words) => words.spec().is(flag::DENYOOM),
-            Self::Limited { command, .. } | Self::Traced(command) => command.may_grow(with_scripts),
+            Self::Limited { command, .. } | Self::Heard { command, .. } | Self::Traced(command) => {
+                command.may_grow(with_scripts)
+            }
             // A script that is refused would leave it half done.
             Self::Together { commands, .. } => commands.iter().any(Self::grows),
             Self::Eval(_) | Self::Call { .. } | Self::Script(ScriptCommand::Load(_)) => {
@@ -386,7 +414,9 @@ impl Command {
     pub fn has_script(&self) -> bool {
         match self {
             Self::Eval(_) | Self::Call { .. } => true,
-            Self::Limited { command, .. } | Self::Traced(command) => command.has_script(),
+            Self::Limited { command, .. } | Self::Heard { command, .. } | Self::Traced(command) => {
+                command.has_script()
+            }
             Self::Together { commands, .. } => commands.iter().any(Self::has_script),
             _ => false,
         }
@@ -419,6 +449,7 @@ impl Command {
             Self::Eval(eval) => eval.bytes(),
             Self::Call { function, eval } => function.len() + eval.bytes(),
             Self::Traced(command) => command.bytes(),
+            Self::Heard { audience, command } => audience.bytes() + command.bytes(),
             Self::Limited { rights, command } => rights.bytes() + command.bytes(),
             Self::Script(ScriptCommand::Function(command)) => command.bytes(),
             Self::Script(ScriptCommand::Load(text)) => text.len(),

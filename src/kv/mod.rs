@@ -10,6 +10,7 @@
 
 pub mod acl;
 mod answer;
+mod audience;
 mod calls;
 mod command;
 pub mod decimal;
@@ -40,6 +41,7 @@ mod types;
 mod whole;
 mod words;
 
+pub use audience::{AUDIENCE_LEVEL, Audience};
 pub use calls::{Calls, End};
 pub use command::{
     Command, Condition, Deadline, Describe, ExpireCondition, Expiry, GetExpiry, ScanPage, TtlUnit,

@@ -265,3 +265,36 @@ fn one_client_listens_to_very_many_channels_and_watches_as_many_keys() {
         assert_eq!(confirmation.expect("there are many").items()[2], Reply::Integer(last));
     }
 }
+
+#[test]
+fn a_script_is_told_who_listens_at_its_node() {
+    const TELLS: &str = "return {redis.call('publish', KEYS[1], 1), redis.call('spublish', KEYS[1], 1), \
+                         redis.call('spublish', ARGV[1], 1)}";
+    let cluster = Cluster::start_plain(gate::half());
+    let mut listeners = [2, 2, 3].map(|node| cluster.client(node));
+    listeners.iter_mut().for_each(|it| says(it, "SUBSCRIBE key", ":1"));
+    says(&mut listeners[0], "SSUBSCRIBE argument", ":1");
+    let mut client = cluster.client(2);
+    let library =
+        format!("#!lua name=l\nredis.register_function('tells', function(KEYS, ARGV) {TELLS} end)");
+    assert_eq!(client.command(&["FUNCTION", "LOAD", &library]).text(), "l");
+    says(&mut client, "ACL SETUSER limited on >secret +@all ~key &key &argument", "OK");
+    let script = format!("EVAL \"{TELLS}\" 1 key argument\r\n");
+    let asked = |client: &mut Client, line: &str| {
+        client.send(line.as_bytes()).expect("it is taken");
+        talk::next(client)
+    };
+    for setting in ["PING", "SELECT 1", "AUTH limited secret", "HELLO 3", "CLIENT TRACKING ON"] {
+        assert!(!client.line(setting).to_string().starts_with('-'), "{setting}");
+        for line in [&script, "FCALL tells 1 key argument\r\n"] {
+            assert_eq!(asked(&mut client, line), "[:2, :0, :1]", "{setting}");
+            let [.., exec] = ["MULTI\r\n", line, "EXEC\r\n"].map(|it| asked(&mut client, it));
+            assert_eq!(exec, "[[:2, :0, :1]]", "{setting}");
+        }
+    }
+    assert!(is(&next(&mut listeners[2]), &["message", "key", "1"]));
+    says(&mut client, "FCALL tells 1 key forbidden", "ACL failure");
+    listeners[1].send(b"UNSUBSCRIBE\r\n").expect("it is taken");
+    while !next(&mut listeners[1])[0].contains("unsubscribe") {}
+    assert_eq!(asked(&mut client, &script), "[:1, :0, :1]");
+}

@@ -55,6 +55,7 @@ pub(super) fn values_of(command: &Command) -> usize {
         | Command::Eval(_)
         | Command::Call { .. }
         | Command::Limited { .. }
+        | Command::Heard { .. }
         | Command::Traced(_)
         | Command::Whole { .. } => 1,
         Command::Together { commands, .. } => commands.iter().map(values_of).sum(),
@@ -70,6 +71,7 @@ pub(super) fn strings_of(command: &Command) -> usize {
         | Command::Eval(_)
         | Command::Call { .. }
         | Command::Limited { .. }
+        | Command::Heard { .. }
         | Command::Traced(_)
         | Command::Whole { .. }
         | Command::Together { .. } => 0,

@@ -42,7 +42,7 @@ macro_rules! any_key {
             }
             Self::Words(words) | Self::Within { words, .. } => words.$any_key(&mut *$is_wanted),
             Self::Eval(eval) | Self::Call { eval, .. } => eval.keys.$iter().any(&mut *$is_wanted),
-            Self::Limited { command, .. } | Self::Traced(command) => {
+            Self::Limited { command, .. } | Self::Heard { command, .. } | Self::Traced(command) => {
                 command.$any_key(&mut *$is_wanted)
             }
             Self::Together { watched, commands } => {
@@ -100,7 +100,9 @@ impl Command {
     pub fn bucket(&self) -> Option<Bucket> {
         match self {
             Self::CountKeys { bucket } | Self::KeysInBucket { bucket, .. } => Some(*bucket),
-            Self::Limited { command, .. } | Self::Traced(command) => command.bucket(),
+            Self::Limited { command, .. } | Self::Heard { command, .. } | Self::Traced(command) => {
+                command.bucket()
+            }
             Self::Script(ScriptCommand::Function(command)) => Some(command.bucket()),
             // Without a key they are anybody's who has the first bucket.
             Self::Eval(_) | Self::Call { .. } | Self::Whole { .. } | Self::Together { .. } => {
@@ -183,7 +185,9 @@ impl Command {
         match self {
             Self::Words(words) | Self::Within { words, .. } => words.has_several_keys(),
             Self::Eval(eval) | Self::Call { eval, .. } => eval.keys.len() > 1,
-            Self::Limited { command, .. } | Self::Traced(command) => command.has_several_keys(),
+            Self::Limited { command, .. } | Self::Heard { command, .. } | Self::Traced(command) => {
+                command.has_several_keys()
+            }
             Self::Rename { .. }
             | Self::Copy { .. }
             | Self::MSetNx { .. }

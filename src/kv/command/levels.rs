@@ -1,6 +1,7 @@
 //! From which feature level on all nodes know a command.
 
 use super::{Command, Describe};
+use crate::kv::audience::AUDIENCE_LEVEL;
 use crate::kv::eval::ScriptCommand;
 use crate::kv::flow::{ALL_READS_LEVEL, BRIEF_BYTES_MAX, LISTS_LEVEL};
 use crate::kv::pubsub::SAID_LEVEL;
@@ -47,9 +48,9 @@ impl Command {
     #[must_use]
     pub fn is_known(&self, level: u32) -> bool {
         match self {
-            Self::Whole { what: ClusterWide::Swap(..), .. } | Self::Traced(_) => {
-                level >= SWAP_LEVEL
-            }
+            Self::Whole { what: ClusterWide::Swap(..), .. } => level >= SWAP_LEVEL,
+            Self::Traced(command) => level >= SWAP_LEVEL && command.is_known(level),
+            Self::Heard { command, .. } => level >= AUDIENCE_LEVEL && command.is_known(level),
             Self::Limited { command, .. } => level >= FUNCTIONS_LEVEL && command.is_known(level),
             Self::Call { .. } | Self::Script(ScriptCommand::Function(_)) => {
                 level >= FUNCTIONS_LEVEL

@@ -53,7 +53,9 @@ impl Machine {
             Command::Publish(news) => {
                 Ok(Reply::Published(vec![news.clone()], Box::new(Reply::Integer(0))))
             }
-            Command::Eval(_) | Command::Call { .. } if command.is_write() => {
+            Command::Eval(_) | Command::Call { .. } | Command::Heard { .. }
+                if command.is_write() =>
+            {
                 self.eval(rows, command, None)
             }
             Command::Limited { rights, command } if command.is_write() => {
@@ -309,6 +311,7 @@ impl Machine {
             | Command::Eval(_)
             | Command::Call { .. }
             | Command::Limited { .. }
+            | Command::Heard { .. }
             | Command::Traced(_)
             | Command::Script(_)
             | Command::Whole { .. }

@@ -183,6 +183,10 @@ impl Machine {
         command: &Command,
         rights: Option<&Rights>,
     ) -> Answer {
+        let (command, audience) = match command {
+            Command::Heard { audience, command } => (&**command, Some(audience)),
+            command => (command, None),
+        };
         let (Command::Eval(eval) | Command::Call { eval, .. }) = command else {
             return self.run(rows, command);
         };
@@ -196,7 +200,7 @@ impl Machine {
         };
         self.work.set(0);
         self.effort.take();
-        script::run(&prepared, eval, rights, &mut Writing { machine: self, rows })
+        script::run(&prepared, eval, rights, audience, &mut Writing { machine: self, rows })
     }
 
     /// The same for one that only reads.
@@ -220,6 +224,6 @@ impl Machine {
         };
         self.work.set(0);
         self.effort.take();
-        script::run(&prepared, eval, rights, &mut Reading { machine: self, rows, now })
+        script::run(&prepared, eval, rights, None, &mut Reading { machine: self, rows, now })
     }
 }

@@ -8,6 +8,7 @@ use crate::chance::Chance;
 use crate::effort::Cost;
 use crate::kv::acl::Rights;
 use crate::kv::answer::{DamagedRow, Fault};
+use crate::kv::audience::Audience;
 use crate::kv::calls::{Call, End};
 use crate::kv::command::Command;
 use crate::kv::eval::{Digest, Eval, Prepared, grammar_of};
@@ -52,6 +53,8 @@ pub(super) struct Redis<'a> {
     may_grow: bool,
     /// Of its user, if they are limited.
     rights: Option<&'a Rights>,
+    eval: &'a Eval,
+    audience: Option<&'a Audience>,
     /// The function that is called, if it is one.
     function: Option<&'a Bytes>,
     /// While that function's library runs.
@@ -78,8 +81,9 @@ impl<'a> Redis<'a> {
     pub(super) fn new(
         keeper: &'a mut dyn Keeper,
         prepared: &'a Prepared,
-        eval: &Eval,
+        eval: &'a Eval,
         rights: Option<&'a Rights>,
+        audience: Option<&'a Audience>,
     ) -> Self {
         let speaks_resp3 = Rc::new(Cell::new(false));
         let (database, chance) = (eval.database, Chance::new(eval.random, 1));
@@ -89,6 +93,8 @@ impl<'a> Redis<'a> {
             keeper,
             is_read_only: eval.is_read_only || prepared.is_read_only,
             rights,
+            eval,
+            audience,
             function: prepared.function.as_ref(),
             registry: prepared.function.as_ref().map(|_| Registry::default()),
             database,
@@ -207,9 +213,9 @@ impl<'a> Redis<'a> {
                     return Err(ReplyError::err(exceeded::SCRIPT_MESSAGES));
                 }
                 self.published = bytes;
+                let listeners = self.audience.map_or(0, |it| it.count(self.eval, &news));
                 self.news.push(news);
-                // How many will hear it, nobody knows yet.
-                Ok(Reply::Integer(0))
+                Ok(Reply::Integer(listeners.into()))
             }
             Parsed::Cluster(what) => {
                 self.one(Command::Whole { what, database: self.database, random: 0 })

@@ -8,6 +8,7 @@ mod values;
 
 use super::acl::Rights;
 use super::answer::{Answer, DamagedRow, Fault};
+use super::audience::Audience;
 use super::calls::Call;
 use super::command::Command;
 use super::eval::{Eval, Prepared};
@@ -77,13 +78,14 @@ pub(in crate::kv) fn run(
     prepared: &Prepared,
     eval: &Eval,
     rights: Option<&Rights>,
+    audience: Option<&Audience>,
     keeper: &mut dyn Keeper,
 ) -> Answer {
     let room = keeper.room();
     // Only an entry tells what the node that asked can read.
     let has_big_numbers = !eval.is_read_only && keeper.level() >= BIG_NUMBERS_LEVEL;
     let limits = at_level(LIMITS, keeper.level());
-    let mut redis = Redis::new(keeper, prepared, eval, rights);
+    let mut redis = Redis::new(keeper, prepared, eval, rights, audience);
     let is_function = prepared.function.is_some();
     let keys: Vec<_> = eval.keys.iter().map(database::shown).collect();
     let run = Run {

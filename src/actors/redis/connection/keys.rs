@@ -10,7 +10,7 @@ use crate::actors::redis::output::Output;
 use crate::actors::redis::turn::{Few, Turn};
 use crate::actors::redis::{cluster, keyspace, together};
 use crate::ids::Bucket;
-use crate::kv::{ClusterWide, Command, Reply, ReplyError};
+use crate::kv::{AUDIENCE_LEVEL, ClusterWide, Command, Reply, ReplyError};
 use std::time::Instant;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -33,6 +33,9 @@ impl Connection {
         command.draw(&mut || self.caller.port.random());
         let texts = &self.caller.port.registry.texts;
         let lessons = texts.see(&mut command, || self.caller.router.lasting_group_of(bucket));
+        if command.has_script() && self.caller.router.level() >= AUDIENCE_LEVEL {
+            command = self.shared.hub.with_audience(command);
+        }
         if let Some(rights) = self.caller.login.limits() {
             command = command.limited(rights);
         }
