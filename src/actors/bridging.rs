@@ -59,11 +59,11 @@ pub(super) fn hear(shared: &Shared, peer: NodeId, bridged: Bridged) {
     }
     let is_late = || shared.peers.is_connected(from) || !shared.hub.bridges().is_latest(from, way);
     let (number, tally) = match codec::decode(&bridged.message) {
-        Ok(PeerMessage::Ask(number, Question::Publish(_))) if is_late() => {
-            (number, Tally::Numbers(vec![0]))
-        }
+        Ok(
+            PeerMessage::Ask(number, Question::Publish(_))
+            | PeerMessage::Ports(number, PortMessage::Bulletin(_)),
+        ) if is_late() => (number, Tally::Numbers(Vec::new())),
         Ok(PeerMessage::Ask(number, question)) => (number, shared.hub.answer(&question)),
-        // Their dates keep them in order.
         Ok(PeerMessage::Ports(number, PortMessage::Bulletin(bulletin))) => {
             (number, Tally::Numbers(shared.hub.give(bulletin, shared.mono())))
         }

@@ -239,6 +239,9 @@ pub enum Command {
         audience: Audience,
         command: Box<Command>,
     },
+    /// Does nothing. A transaction that begins with it belongs to this bucket, as if it had a key there. From feature
+    /// level 31 on.
+    At(Bucket),
 }
 
 impl Command {
@@ -358,6 +361,7 @@ impl Command {
             | Self::DbSize
             | Self::CountKeys { .. }
             | Self::KeysInBucket { .. }
+            | Self::At(_)
             | Self::Describe { .. } => false,
         }
     }

@@ -254,11 +254,11 @@ impl Turn {
         Some(look()).filter(|_| router.outlook() == self.outlook)
     }
 
-    /// Whether its last command on keys is a write, behind which one without keys would be carried out.
-    pub(super) fn ends_with_write(&self, router: &Router) -> bool {
-        let [unit] = &self.units[..] else { return false };
-        unit.asks.last().is_some_and(|ask| ask.command.is_write())
-            && self.keeps_order(router, target_of(router, Bucket(0)))
+    /// The bucket of its last command on keys, if that is a write which is carried out behind all others.
+    pub(super) fn closing_write(&self, router: &Router) -> Option<Bucket> {
+        let [unit] = &self.units[..] else { return None };
+        let write = unit.asks.last().filter(|ask| ask.command.is_write())?;
+        write.command.bucket().filter(|_| self.keeps_order(router, unit.target))
     }
 
     /// Whether a command for this target is carried out behind all that are here, whatever their keys.

@@ -63,6 +63,7 @@ macro_rules! any_key {
             | Self::KeysInBucket { .. }
             | Self::Compare { .. }
             | Self::Save { .. }
+            | Self::At(_)
             | Self::Publish(_) => false,
         }
     };
@@ -99,7 +100,12 @@ impl Command {
     #[must_use]
     pub fn bucket(&self) -> Option<Bucket> {
         match self {
-            Self::CountKeys { bucket } | Self::KeysInBucket { bucket, .. } => Some(*bucket),
+            Self::CountKeys { bucket } | Self::KeysInBucket { bucket, .. } | Self::At(bucket) => {
+                Some(*bucket)
+            }
+            Self::Together { commands, .. } if matches!(commands[..], [Self::At(_), ..]) => {
+                commands[0].bucket()
+            }
             Self::Limited { command, .. } | Self::Heard { command, .. } | Self::Traced(command) => {
                 command.bucket()
             }

@@ -24,6 +24,8 @@ const FUNCTIONS_LEVEL: u32 = 7;
 const SWAP_LEVEL: u32 = 8;
 /// The first feature level with [`Command::ServedSizes`].
 const SERVED_LEVEL: u32 = 17;
+/// The first feature level with [`Command::At`].
+const AT_LEVEL: u32 = 31;
 
 impl Command {
     /// Makes it the command that a cluster of this feature level has for the same.
@@ -71,6 +73,7 @@ impl Command {
             Self::Compare { .. } => level >= COMPARE_LEVEL,
             Self::ServedSizes => level >= SERVED_LEVEL,
             Self::Publish(_) => level >= SAID_LEVEL,
+            Self::At(_) => level >= AT_LEVEL,
             Self::Save { .. } => level >= DUMPS_LEVEL,
             Self::Describe { what: Describe::Encoding | Describe::Memory, .. } => true,
             Self::Describe { .. } => level >= FUNCTIONS_LEVEL,

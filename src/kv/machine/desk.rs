@@ -101,7 +101,7 @@ enum Sight {
 fn sight(command: &Command) -> Sight {
     match command {
         Command::Together { watched, .. } if !watched.is_empty() => Sight::AnyRow,
-        Command::Together { .. } | Command::Publish(_) => Sight::NoRow,
+        Command::Together { .. } | Command::At(_) | Command::Publish(_) => Sight::NoRow,
         Command::Get { .. }
         | Command::Set { .. }
         | Command::SetNx { .. }

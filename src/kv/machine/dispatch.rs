@@ -251,6 +251,7 @@ impl Machine {
                 let served = Vec::from_iter(self.owned_runs().into_iter().map(|(range, _)| range));
                 Ok(Reply::encoded(&(served, self.db_sizes())))
             }
+            Command::At(_) => Ok(Reply::Ok),
             Command::CountKeys { bucket } => self.count_keys(*bucket),
             Command::KeysInBucket { bucket, count } => self.keys_in_bucket(rows, *bucket, *count),
             Command::Words(words) if !words.is_write() => {

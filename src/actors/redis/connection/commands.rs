@@ -11,7 +11,7 @@ use crate::kv::parse::{
     ConnectionCommand, Parsed, Resolved, ServerCommand, parse_at_port, put_in_order, resolve,
 };
 use crate::kv::spec::Name;
-use crate::kv::{Command, News, Reply, ReplyError, SAID_LEVEL};
+use crate::kv::{Command, News, Reply, ReplyError};
 use crate::net::resp::Request;
 use crate::net::turnstile;
 use bytes::Bytes;
@@ -60,9 +60,8 @@ impl Connection {
             let parsed =
                 admitted.and_then(|found| self.place(parse_at_port(found, words)?, database));
             let parsed = match parsed {
-                Ok(Parsed::Publish(news)) if self.goes_with_write(&news, &batch) => {
-                    let commands = vec![Command::Publish(news)];
-                    Ok(Parsed::Data(Command::Together { watched: Vec::new(), commands }))
+                Ok(Parsed::Publish(news)) => {
+                    Ok(self.with_write(&news, &batch).map_or(Parsed::Publish(news), Parsed::Data))
                 }
                 parsed => parsed,
             };
@@ -111,15 +110,18 @@ impl Connection {
         self.flush(&mut batch, output).await
     }
 
-    /// Whether a message shares the commit of the write before it, as a transaction of its own. Else it waits for
-    /// that, and the next write for it. On the cluster port it would be sent to another node with the write.
-    fn goes_with_write(&self, news: &News, batch: &Batch) -> bool {
-        batch.turn.ends_with_write(&self.caller.router)
-            && news.bytes() <= LOGGED_BYTES_MAX
-            && self.caller.router.level() >= SAID_LEVEL
+    /// The transaction as which a message shares the commit of the write before it, and follows that if its bucket
+    /// moves. Else it waits for that write, and the next write for it. On the cluster port it would be sent to another
+    /// node with the write.
+    fn with_write(&self, news: &News, batch: &Batch) -> Option<Command> {
+        let at = Command::At(batch.turn.closing_write(&self.caller.router)?);
+        let goes = news.bytes() <= LOGGED_BYTES_MAX
+            && at.is_known(self.caller.router.level())
             && !self.transaction.is_open()
             && !self.caller.is_on_cluster_port()
-            && self.shared.health().have_all_room()
+            && self.shared.health().have_all_room();
+        let commands = goes.then(|| vec![at, Command::Publish(news.clone())])?;
+        Some(Command::Together { watched: Vec::new(), commands })
     }
 
     /// Sends a message on its way, behind those of these rounds.
@@ -244,7 +246,7 @@ impl Connection {
             }
             // Its reply leaves behind that of the write, which is on a majority by then.
             Ok(Parsed::Server(command @ (ServerCommand::Wait { .. } | ServerCommand::WaitAof)))
-                if batch.turn.ends_with_write(&self.caller.router) =>
+                if batch.turn.closing_write(&self.caller.router).is_some() =>
             {
                 batch.turn.is_ordered = true;
                 batch.turn.ready(Box::pin(server::run(&self.caller, command)).await);

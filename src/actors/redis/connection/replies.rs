@@ -67,11 +67,11 @@ impl Connection {
         {
             if pending.is(Name::Exec) {
                 reply = std::mem::take(&mut pending.within.form).answer(reply, Vec::new());
-            } else if let Reply::Array(only) = &mut reply
+            } else if let Reply::Array(parts) = &mut reply
                 && (pending.is(Name::Publish) || pending.is(Name::SPublish))
             {
-                // It has gone as a transaction.
-                reply = only.pop().unwrap_or(Reply::Nil);
+                // It has gone as the end of a transaction.
+                reply = parts.pop().unwrap_or(Reply::Nil);
             }
             let (arguments, database) = (&pending.request.arguments, pending.database);
             let is_stale = is_behind && !reply.is_too_large() && batch.turn.may_repeat(place);

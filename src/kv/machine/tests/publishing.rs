@@ -3,6 +3,7 @@
 use super::runaways::together;
 use super::{Replica, b, parsed, set};
 use crate::kv::{Command, EntryBuilder, News, Reply, ReplyError, SAID_LEVEL, SessionRef};
+use crate::shard::{LEVEL_NEWEST, bucket_of};
 use crate::time::UnixMillis;
 
 fn script(payload: &str, result: &str) -> Command {
@@ -43,4 +44,16 @@ fn below_that_level_they_are_part_of_the_reply() {
     let reply = replica.run_at(SAID_LEVEL - 1, &script("1", "7"));
     assert!(matches!(reply, Reply::Published(news, _) if news.len() == 1));
     assert_eq!(replica.machine.take_said(), []);
+}
+
+#[test]
+fn a_message_behind_a_write_is_sent_on_with_it() {
+    let news = News { channel: b("c"), payload: b("done"), is_sharded: false };
+    let (write, bucket) = (set("k", "v"), bucket_of(b"k"));
+    let message = together(vec![Command::At(bucket), Command::Publish(news)]);
+    assert_eq!(message.bucket(), Some(bucket), "its kept reply moves with that");
+    let [mut elsewhere, mut home] = [0, bucket.0].map(|it| Replica::with_buckets([it]));
+    assert_eq!(elsewhere.run_at(LEVEL_NEWEST, &write), elsewhere.run_at(LEVEL_NEWEST, &message));
+    home.run_at(LEVEL_NEWEST, &message);
+    assert_eq!([elsewhere, home].map(|mut it| it.machine.take_said().len()), [0, 1]);
 }
