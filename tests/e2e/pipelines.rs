@@ -2,7 +2,9 @@
 
 use crate::cluster::Cluster;
 use crate::gate;
+use crate::metrics::samples;
 use crate::newcomer::ran;
+use crate::nodes::NODES;
 use crate::reply::Reply;
 use crate::resp::{request, slot};
 use crate::talk::{eventually, next};
@@ -116,4 +118,31 @@ fn the_scripts_of_a_client_that_tracks_go_together_and_are_tracked() {
     cluster.client(3).line("SET read 1");
     let heard = next(&mut client);
     assert!(heard.contains("invalidate") && heard.contains("read"), "{heard}");
+}
+
+#[test]
+fn reads_behind_a_long_reply_go_together() {
+    const READS: u32 = 200;
+    let cluster = Cluster::start_plain(gate::half());
+    let leader = cluster.wait_until_settled().group(1).leader.expect("a leader");
+    let mut client = cluster.client(leader % NODES + 1);
+    client.command(&["RPUSH", "long", &"x".repeat(2_000_000)]);
+    client.line("SADD set 7 150");
+    // Until it knows better, a connection asks for few values at a time.
+    (0..100).for_each(|_| _ = client.line("SCARD set"));
+    let units = || -> f64 {
+        let all = samples(&cluster, leader).into_iter();
+        all.filter(|(name, _)| name.starts_with("eraft_raft_witnessed_reads")).map(|it| it.1).sum()
+    };
+    let before = units();
+    let reads = String::from_iter((0..READS).map(|member| format!("SISMEMBER set {member}\r\n")));
+    let pipeline = format!("LRANGE long 0 -1\r\n{reads}PING\r\nSCARD set\r\n");
+    client.send(pipeline.as_bytes()).expect("it is taken");
+    assert_eq!(client.read().expect("a list").items()[0].text().len(), 2_000_000);
+    assert_eq!(Vec::from_iter((0..READS).filter(|_| next(&mut client) == ":1")), [7, 150]);
+    assert_eq!([next(&mut client), next(&mut client)], ["+PONG", ":2"]);
+    let units = units() - before;
+    assert!((2.0..f64::from(READS / 4)).contains(&units), "{units} units");
+    let info = client.line("INFO commandstats").text();
+    assert!(info.contains(&format!("cmdstat_sismember:calls={READS},")), "{info}");
 }

@@ -48,6 +48,8 @@ struct Batch {
     start: Instant,
     /// Several commands have come together.
     is_pipeline: bool,
+    /// It has reads of another batch that are sent a second time, and borrows its room.
+    is_repeated: bool,
     turn: Turn,
     /// Messages that are on their way: then there is nothing else in the batch.
     rounds: Vec<Round>,
@@ -62,7 +64,16 @@ impl Batch {
     fn new(start: Instant, size: &ValueSize, commands: usize) -> Self {
         let (turn, pending) = (Turn::new(size, commands), Few::with_capacity(commands));
         let (rounds, long) = (Vec::new(), Vec::new());
-        Self { arrived: start, start, is_pipeline: commands > 1, turn, rounds, pending, long }
+        Self {
+            arrived: start,
+            start,
+            is_pipeline: commands > 1,
+            is_repeated: false,
+            turn,
+            rounds,
+            pending,
+            long,
+        }
     }
 }
 

@@ -55,13 +55,15 @@ impl Connection {
         }
         let began = std::mem::replace(&mut batch.start, Instant::now());
         let (took, count) = (batch.start - began, replies.len());
-        self.note_slow(&batch.pending[..count], took);
-        self.track_again(batch, count);
+        if !batch.is_repeated {
+            self.note_slow(&batch.pending[..count], took);
+            self.track_again(batch, count);
+        }
         let mut answered = Answered::after(took, self.caller.login.policy.tuning.tracks_latency);
         let mut largest = 0;
         let is_alone = first == 0 && batch.pending.len() == 1;
         // The reads behind one that is repeated must not see less than it.
-        let mut is_behind = false;
+        let (mut is_behind, mut stale) = (false, None);
         for (place, (mut reply, mut pending)) in
             (first..).zip(replies.into_iter().zip(batch.pending.drain(..count)))
         {
@@ -73,17 +75,23 @@ impl Connection {
                 // It has gone as the end of a transaction.
                 reply = parts.pop().unwrap_or(Reply::Nil);
             }
-            let (arguments, database) = (&pending.request.arguments, pending.database);
             let is_stale = is_behind && !reply.is_too_large() && batch.turn.may_repeat(place);
             is_behind |= reply.is_too_large();
             if is_stale
                 && pending.is_shown
                 && (pending.only_reads() || self.long_read(&pending).is_some())
             {
-                reply = Box::pin(self.repeat(arguments, database, output)).await?.unwrap_or(reply);
+                largest = largest.max(value_bytes(&reply, pending.is(Name::MGet)));
+                Box::pin(self.add_stale(&mut stale, pending, reply, output)).await?;
+                continue;
             }
+            if let Some(mut stale) = stale.take() {
+                Box::pin(self.flush(&mut stale, output)).await?;
+            }
+            let (arguments, database) = (&pending.request.arguments, pending.database);
             let long = if reply.is_too_large() { &batch.long[..] } else { &[] };
-            let mut words = long.iter().find(|(at, _)| *at == place).map(|(_, it)| it.clone());
+            let found = long.binary_search_by_key(&place, |(at, _)| *at).ok();
+            let mut words = found.map(|at| long[at].1.clone());
             if words.is_none() && reply.is_too_large() && batch.turn.may_repeat(place) {
                 if pending.is(Name::MGet) && pending.is_shown {
                     Box::pin(self.tell_values(&arguments[1..], database, pending.version, output))
@@ -128,6 +136,9 @@ impl Connection {
             }
         }
         drop(answered);
+        if let Some(mut stale) = stale {
+            Box::pin(self.flush(&mut stale, output)).await?;
+        }
         self.settle_uses();
         self.had_large_reply = largest > FREE_BYTES || first > 0;
         if asked {
@@ -137,7 +148,9 @@ impl Connection {
         }
         if self.answers.is_holding() || batch.start - batch.arrived > SILENT_MAX {
             output.write().await?;
-            self.answers.answered();
+            if !batch.is_repeated {
+                self.answers.answered();
+            }
         }
         Ok(())
     }
@@ -178,12 +191,41 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> std::io::Result<Option<Reply>> {
         let mut alone = Batch::new(Instant::now(), &self.value_size, 1);
-        match self.parsed(arguments, database) {
-            Ok(Parsed::Data(command)) => self.data(&mut alone, command, output).await?,
-            Ok(Parsed::Split(split)) => self.split(&mut alone, split, output).await?,
-            _ => return Ok(None),
-        }
+        self.add_again(&mut alone, arguments, database, output).await?;
         Ok(self.finish(&mut alone.turn, 0, output.given_up()).await.pop())
+    }
+
+    /// Adds a read to those that are asked anew together.
+    async fn add_stale<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        stale: &mut Option<Box<Batch>>,
+        pending: Pending,
+        reply: Reply,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Result<()> {
+        let new = || Batch { is_repeated: true, ..Batch::new(Instant::now(), &self.value_size, 1) };
+        let batch = stale.get_or_insert_with(|| Box::new(new()));
+        if !self.add_again(batch, &pending.request.arguments, pending.database, output).await? {
+            batch.turn.ready(reply);
+        }
+        batch.pending.push(pending);
+        Ok(())
+    }
+
+    /// Gives a command a place in a batch's turn; `false` if it is no matter of keys.
+    async fn add_again<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        batch: &mut Batch,
+        arguments: &[Bytes],
+        database: u8,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Result<bool> {
+        match self.parsed(arguments, database) {
+            Ok(Parsed::Data(command)) => self.data(batch, command, output).await?,
+            Ok(Parsed::Split(split)) => self.split(batch, split, output).await?,
+            _ => return Ok(false),
+        }
+        Ok(true)
     }
 
     /// By which words the reply to a command can be told at any size.
