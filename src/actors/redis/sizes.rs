@@ -22,10 +22,48 @@ pub(crate) struct Sizes {
     began: Instant,
     /// What is likely although it has not been seen; less with every answer.
     guess: AtomicUsize,
-    /// The largest of this window, and of the one before.
-    largest: [AtomicUsize; 2],
+    /// For each field of [`Brought`].
+    peaks: [Peak; 3],
     window: AtomicU64,
     pub(super) recent: Recent,
+}
+
+/// What one turn brings, bytes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub(super) struct Brought {
+    /// The largest value of any kind.
+    pub(super) value: usize,
+    /// The largest string, and all of them.
+    pub(super) string: usize,
+    pub(super) strings: usize,
+}
+
+impl Brought {
+    pub(super) fn add(&mut self, other: Self) {
+        self.value = self.value.max(other.value);
+        self.string = self.string.max(other.string);
+        self.strings += other.strings;
+    }
+}
+
+/// The most of this window, and of the one before.
+#[derive(Debug, Default)]
+struct Peak([AtomicUsize; 2]);
+
+impl Peak {
+    fn raise(&self, bytes: usize, is_new_window: bool) {
+        let [now, before] = &self.0;
+        if is_new_window {
+            before.store(now.swap(0, Relaxed), Relaxed);
+        }
+        if now.load(Relaxed) < bytes {
+            now.fetch_max(bytes, Relaxed);
+        }
+    }
+
+    fn get(&self) -> usize {
+        self.0[0].load(Relaxed).max(self.0[1].load(Relaxed))
+    }
 }
 
 impl Default for Sizes {
@@ -33,7 +71,7 @@ impl Default for Sizes {
         Self {
             began: Instant::now(),
             guess: AtomicUsize::new(usize::MAX),
-            largest: Default::default(),
+            peaks: Default::default(),
             window: AtomicU64::new(0),
             recent: Recent::default(),
         }
@@ -41,25 +79,25 @@ impl Default for Sizes {
 }
 
 impl Sizes {
-    /// An answer had a value of this size.
-    pub(super) fn seen(&self, bytes: usize) {
+    /// A turn has brought this.
+    pub(super) fn seen(&self, Brought { value, string, strings }: Brought) {
         let guess = self.guess.load(Relaxed);
         if guess > 0 {
             self.guess.store(guess - guess.div_ceil(64), Relaxed);
         }
         let window = self.began.elapsed().as_secs() / WINDOW.as_secs();
-        if self.window.load(Relaxed) != window && self.window.swap(window, Relaxed) != window {
-            self.largest[1].store(self.largest[0].swap(0, Relaxed), Relaxed);
-        }
-        if self.largest[0].load(Relaxed) < bytes {
-            self.largest[0].fetch_max(bytes, Relaxed);
+        let is_new =
+            self.window.load(Relaxed) != window && self.window.swap(window, Relaxed) != window;
+        for (peak, bytes) in self.peaks.iter().zip([value, string, strings]) {
+            peak.raise(bytes, is_new);
         }
     }
 
-    /// What the next one may have.
-    pub(super) fn likely(&self) -> usize {
-        let [now, before] = &self.largest;
-        self.guess.load(Relaxed).max(now.load(Relaxed)).max(before.load(Relaxed))
+    /// What the next one may bring.
+    pub(super) fn likely(&self) -> Brought {
+        let guess = self.guess.load(Relaxed);
+        let [value, string, strings] = self.peaks.each_ref().map(|peak| peak.get().max(guess));
+        Brought { value, string, strings }
     }
 }
 
@@ -116,13 +154,14 @@ mod tests {
     #[test]
     fn any_size_is_likely_until_many_were_small_and_a_large_one_is_remembered() {
         let sizes = Sizes::default();
-        sizes.seen(100);
-        assert!(sizes.likely() > 64 * 1024 * 1024);
-        (0..3_000).for_each(|_| sizes.seen(100));
-        assert_eq!(sizes.likely(), 100);
-        sizes.seen(5_000_000);
-        (0..3_000).for_each(|_| sizes.seen(100));
-        assert_eq!(sizes.likely(), 5_000_000);
+        let many = Brought { value: 100, string: 100, strings: 9_000 };
+        sizes.seen(many);
+        assert!(sizes.likely().value > 64 * 1024 * 1024);
+        (0..3_000).for_each(|_| sizes.seen(many));
+        assert_eq!(sizes.likely(), many);
+        sizes.seen(Brought { value: 5_000, string: 0, strings: 0 });
+        (0..3_000).for_each(|_| sizes.seen(many));
+        assert_eq!(sizes.likely(), Brought { value: 5_000, ..many });
     }
 
     #[test]

@@ -12,6 +12,7 @@ mod answers;
 #[cfg(test)]
 mod tests;
 
+use super::sizes::Brought;
 use super::texts::Lesson;
 use super::values::{ValueSize, strings_of, values_of};
 use crate::actors::router::{Recall, Router, Target};
@@ -134,8 +135,8 @@ impl Turn {
         self.values > 0
     }
 
-    /// Bytes of the strings that it may bring, if they are of this size, and none is larger than is likely.
-    pub(super) fn string_bytes(&self, size: &ValueSize, likely: usize) -> usize {
+    /// Bytes of the strings that it may bring, by what its connection and its node have seen.
+    pub(super) fn string_bytes(&self, size: &ValueSize, likely: Brought) -> usize {
         size.of(self.strings, likely)
     }
 

@@ -1,5 +1,6 @@
 //! How many values a connection's commands may bring, and how large they are likely to be.
 
+use super::sizes::Brought;
 use crate::kv::{Command, Reply};
 
 /// About how many bytes of values one turn should bring. Well below what a group is ready to answer to
@@ -31,9 +32,10 @@ impl ValueSize {
         self.seen.max(self.guess)
     }
 
-    /// Bytes of so many of them, if none is larger than this.
-    pub(super) fn of(&self, values: usize, largest: usize) -> usize {
-        self.bytes().min(largest).saturating_mul(values)
+    /// Bytes of so many strings, and no more than a whole turn is likely to bring: else behind one large value an MGET
+    /// of a hundred small ones would take all of the node's room.
+    pub(super) fn of(&self, strings: usize, likely: Brought) -> usize {
+        self.bytes().min(likely.string).saturating_mul(strings).min(likely.strings)
     }
 
     pub(super) fn per_turn(&self) -> usize {
@@ -90,5 +92,17 @@ pub(super) fn value_bytes(reply: &Reply, each: bool) -> usize {
             pairs.iter().map(|(key, value)| one(key) + one(value)).sum()
         }
         _ => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn many_large_strings_are_expected_only_at_a_node_that_has_had_such() {
+        let size = ValueSize::unknown(8_000);
+        let likely = |strings| Brought { value: 5_000, string: 1_000, strings };
+        assert_eq!([1_000, usize::MAX].map(|it| size.of(100, likely(it))), [1_000, 100_000]);
     }
 }

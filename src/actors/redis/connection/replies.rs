@@ -5,6 +5,7 @@ use crate::actors::redis::denials::Context;
 use crate::actors::redis::held::FREE_BYTES;
 use crate::actors::redis::output::Output;
 use crate::actors::redis::sentinel;
+use crate::actors::redis::sizes::Brought;
 use crate::actors::redis::slowlog::{self, Slow};
 use crate::actors::redis::turn::Turn;
 use crate::actors::redis::values::value_bytes;
@@ -13,6 +14,7 @@ use crate::kv::acl::Denial;
 use crate::kv::parse::{Parsed, Resolved, parse, resolve};
 use crate::kv::spec::{Name, flag};
 use crate::kv::{End, Reply, ReplyError, Words};
+use crate::limits::FRAME_BYTES_MAX;
 use bytes::Bytes;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -60,7 +62,7 @@ impl Connection {
             self.track_again(batch, count);
         }
         let mut answered = Answered::after(took, self.caller.login.policy.tuning.tracks_latency);
-        let mut largest = 0;
+        let mut all = Brought::default();
         let is_alone = first == 0 && batch.pending.len() == 1;
         // The reads behind one that is repeated must not see less than it.
         let (mut is_behind, mut stale) = (false, None);
@@ -81,7 +83,7 @@ impl Connection {
                 && pending.is_shown
                 && (pending.only_reads() || self.long_read(&pending).is_some())
             {
-                largest = largest.max(value_bytes(&reply, pending.is(Name::MGet)));
+                all.add(brought(&pending, &reply));
                 Box::pin(self.add_stale(&mut stale, pending, reply, output)).await?;
                 continue;
             }
@@ -94,6 +96,7 @@ impl Connection {
             let mut words = found.map(|at| long[at].1.clone());
             if words.is_none() && reply.is_too_large() && batch.turn.may_repeat(place) {
                 if pending.is(Name::MGet) && pending.is_shown {
+                    all.add(brought(&pending, &reply));
                     Box::pin(self.tell_values(&arguments[1..], database, pending.version, output))
                         .await?;
                     self.count(&pending, &mut answered, End::Done);
@@ -126,10 +129,10 @@ impl Connection {
             if matches!(&reply, Reply::Error(error) if sentinel::sends_away(&self.caller, error)) {
                 self.send_away();
             }
-            let bytes = value_bytes(&reply, pending.is(Name::MGet));
-            largest = largest.max(bytes);
+            let own = brought(&pending, &reply);
+            all.add(own);
             if !pending.is_queued {
-                self.caller.port.registry.sizes.recent.seen(pending.words(), bytes);
+                self.caller.port.registry.sizes.recent.seen(pending.words(), own.value);
             }
             if pending.is_shown {
                 output.reply(reply, pending.version).await?;
@@ -140,11 +143,11 @@ impl Connection {
             Box::pin(self.flush(&mut stale, output)).await?;
         }
         self.settle_uses();
-        self.had_large_reply = largest > FREE_BYTES || first > 0;
+        self.had_large_reply = all.value > FREE_BYTES || first > 0;
         if asked {
             let sizes = &self.caller.port.registry.sizes;
-            sizes.seen(largest);
-            self.value_size.seen(largest, sizes.likely());
+            sizes.seen(all);
+            self.value_size.seen(all.value, sizes.likely().value);
         }
         if self.answers.is_holding() || batch.start - batch.arrived > SILENT_MAX {
             output.write().await?;
@@ -317,6 +320,16 @@ impl Connection {
             }
         }
     }
+}
+
+fn brought(pending: &Pending, reply: &Reply) -> Brought {
+    let value = value_bytes(reply, pending.is(Name::MGet));
+    if pending.found.is_none_or(|found| found.spec().group != "string") {
+        return Brought { value, ..Brought::default() };
+    }
+    // Its parts have come, as far as they fit an answer.
+    let strings = if reply.is_too_large() { FRAME_BYTES_MAX } else { value_bytes(reply, false) };
+    Brought { value, string: value, strings }
 }
 
 fn event_of(found: Resolved) -> &'static str {
