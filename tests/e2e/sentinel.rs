@@ -101,3 +101,15 @@ fn a_group_without_buckets_is_not_missed() {
     says(&mut client, "SCRIPT FLUSH", "+OK");
     says(&mut client, "FLUSHALL", "+OK");
 }
+
+#[test]
+fn a_node_that_reaches_only_the_config_group_is_no_master() {
+    let cluster = Cluster::start_plain(gate::half());
+    ctl(&cluster, &["group", "create", "3", "--replicas", "3", "--wait"]);
+    ctl(&cluster, &["move", "0-16383", "3", "--wait"]);
+    let mut client = cluster.client(1);
+    let mut quorum = || client.line("SENTINEL CKQUORUM mymaster").text();
+    until("all are well", || quorum().starts_with("OK 3").then_some(()));
+    cluster.kill(3);
+    until("the keys are missed", || quorum().starts_with("NOQUORUM").then_some(()));
+}

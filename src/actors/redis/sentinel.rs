@@ -24,7 +24,9 @@ pub(super) fn run(caller: &Caller, command: &SentinelCommand) -> Result<Reply, R
     }
     caller.port.is_sentinel.store(true, Relaxed);
     let shared = caller.router.shared();
-    let cut_off = || ReplyError::new("NOQUORUM", "this node reaches no majority: ask another one");
+    let cut_off = || {
+        ReplyError::new("NOQUORUM", "this node reaches no majority for the keys: ask another one")
+    };
     let Some(routing) = shared.routing() else {
         return (*command == SentinelCommand::Masters)
             .then(|| Reply::Array(Vec::new()))
@@ -84,11 +86,16 @@ pub(super) fn sends_away(caller: &Caller, error: &ReplyError) -> bool {
         && !serves(&caller.router.shared())
 }
 
-/// Whether this node is in touch with the keys.
+/// Whether this node is in touch with the keys. Beside the config group some will do: the rest may be lost to all nodes.
 fn serves(shared: &Shared) -> bool {
     let Some(routing) = shared.routing() else { return false };
-    let reaches = |group: GroupId| standing::reaches(shared, group);
-    (reaches(GroupId::CONFIG) || routing.table().needed_groups().into_iter().all(reaches))
+    let reaches = |group: &GroupId| standing::reaches(shared, *group);
+    let table = routing.table();
+    let reaches_keys = || {
+        let owners = table.owners.runs().iter().filter_map(|run| Some(run.owner.actual?.group));
+        BTreeSet::from_iter(owners).iter().any(reaches)
+    };
+    (table.needed_groups().iter().all(reaches) || reaches(&GroupId::CONFIG) && reaches_keys())
         && standing::knows_users(shared)
 }
 
