@@ -94,7 +94,7 @@ table! {
     DISK_FREE = "eraft_disk_free_bytes", Gauge, Bytes, "", "Free space on the data directory's disk.";
     DISK_SIZE = "eraft_disk_size_bytes", Gauge, Bytes, "", "The size of that disk.";
     DISK_USED = "eraft_disk_used_bytes", Gauge, Bytes, "", "What the data directory takes of it.";
-    DISK_LOW = "eraft_disk_low", Gauge, Count, "", "1 while this node's disk is nearly full. Writes that grow data are refused if their leader's is, or those of most voters; soon also while a voter is away.";
+    DISK_LOW = "eraft_disk_low", Gauge, Count, "", "1 while this node's disk is nearly full. Writes that grow data are refused if their leader's is, or those of most voters.";
     PULSES = "eraft_liveness_messages_sent_total", Counter, Count, "", "Signs of life sent to other nodes.";
     AWAKE = "eraft_groups_awake", Gauge, Count, "", "Replicas here that do not sleep.";
     DISK_SLOW = "eraft_disk_slow", Gauge, Count, "", "1 while this node's disk keeps its log waiting, so that it should lead nothing.";

@@ -31,7 +31,7 @@ impl Memory {
         let peak = getrusage(UsageWho::RUSAGE_SELF).map_or(0, |usage| usage.max_rss() * 1024);
         let boards = if caller.tells_of_keys() { shared.boards() } else { Default::default() };
         let stats: Vec<_> = boards.values().map(|board| board.stats()).collect();
-        let buffers = caller.port.registry.entries().into_iter().flat_map(|entry| entry.buffers());
+        let buffers = caller.port.registry.buffers().into_iter().flatten();
         Self {
             resident,
             peak: resident.max(peak.try_into().unwrap_or(0)),

@@ -288,6 +288,11 @@ impl Registry {
         self.connections().all.values().cloned().collect()
     }
 
+    /// The [buffers](Entry::buffers) of each. Many clients send INFO as they connect, so no entry is cloned for it.
+    pub(super) fn buffers(&self) -> Vec<[usize; 2]> {
+        self.connections().all.values().map(|entry| entry.buffers()).collect()
+    }
+
     /// The one of this number.
     pub(super) fn entry(&self, id: u64) -> Option<Arc<Entry>> {
         self.connections().all.get(&id).cloned()

@@ -6,7 +6,9 @@
 //!
 //! A unit becomes one entry, so its bytes are bounded, and so are the values that one turn asks for. What
 //! does not fit waits for the next turn, which begins when this one is answered: two units on their way
-//! to one group might overtake each other. Beside messages and WAIT, so does what might go to another group.
+//! to one group might overtake each other. A turn with a message or a WAIT keeps to one group, for the same reason.
+//!
+//! Here it is gathered; `answers` sends it off.
 
 mod answers;
 #[cfg(test)]
@@ -21,7 +23,7 @@ use crate::kv::parse::Split;
 use crate::kv::{Command, Reply};
 use crate::limits;
 use crate::net::message::{Ask, UnitId};
-use answers::Answer;
+use answers::UnitReplies;
 use smallvec::SmallVec;
 
 /// Where a unit of several commands ends, bytes; a larger command goes alone.
@@ -63,7 +65,7 @@ pub(super) struct Turn {
     /// The place of the first of those.
     first: usize,
     /// What is left of each unit's answer, while commands are postponed.
-    left: Vec<Answer>,
+    left: Vec<UnitReplies>,
     /// For each unit: the commands before this place have a write of their group behind them.
     last_writes: Few<usize>,
     /// Once it is answered: the places for which [`Turn::may_repeat`] holds.

@@ -69,8 +69,8 @@ pub(super) fn server(caller: &Caller, out: &mut Lines) {
 
 pub(super) fn clients(caller: &Caller, out: &mut Lines) {
     let (shared, registry) = (caller.router.shared(), &caller.port.registry);
-    let entries = registry.entries();
-    let largest = |way: usize| entries.iter().map(|entry| entry.buffers()[way]).max().unwrap_or(0);
+    let buffers = registry.buffers();
+    let largest = |way: usize| buffers.iter().map(|both| both[way]).max().unwrap_or(0);
     out.add("connected_clients", registry.count());
     out.add("cluster_connections", shared.peers.connected().len());
     out.add("maxclients", registry.connections_max);

@@ -45,7 +45,7 @@ impl Turn {
         router: &Router,
         mode: Mode,
         given_up: impl Future<Output = ()>,
-    ) -> Few<Answer> {
+    ) -> Few<UnitReplies> {
         let targets = Few::from_iter(self.units.iter().map(|unit| unit.target));
         let is_for_leader = mode == Mode::Here && !self.is_of_replica;
         let mode = match mode {
@@ -61,7 +61,7 @@ impl Turn {
             {
                 self.served_by.push(group);
             }
-            answers.push(Answer::of(target, settled, mode));
+            answers.push(UnitReplies::of(target, settled, mode));
         }
         answers
     }
@@ -80,7 +80,11 @@ impl Turn {
     }
 
     /// Sends what is postponed of a unit that the next command waits for.
-    async fn resume(&mut self, router: &Router, given_up: impl Future<Output = ()>) -> Few<Answer> {
+    async fn resume(
+        &mut self,
+        router: &Router,
+        given_up: impl Future<Output = ()>,
+    ) -> Few<UnitReplies> {
         let mut answers = Few::from_vec(std::mem::take(&mut self.left));
         if let Some((_, unit)) = self.first_postponed(&answers) {
             answers[unit].resume(router, given_up).await;
@@ -89,7 +93,7 @@ impl Turn {
     }
 
     /// How many commands stand before the first that is postponed, and in which unit that is.
-    fn first_postponed(&self, answers: &[Answer]) -> Option<(usize, usize)> {
+    fn first_postponed(&self, answers: &[UnitReplies]) -> Option<(usize, usize)> {
         answers.iter().find(|it| it.has_postponed())?;
         let mut ahead = Vec::from_iter(answers.iter().map(|it| it.replies.as_slice().iter()));
         self.origins.iter().enumerate().find_map(|(before, origin)| {
@@ -100,26 +104,24 @@ impl Turn {
     }
 
     /// Puts together what has become of its units, and sends on what scripts have published.
-    fn replies(&mut self, answers: &mut [Answer], router: &Router) -> Few<Reply> {
+    fn replies(&mut self, answers: &mut [UnitReplies], router: &Router) -> Few<Reply> {
         let count = self.first_postponed(answers).map_or(self.origins.len(), |(before, _)| before);
         let (mut replies, mut news) = (Few::with_capacity(count), Vec::new());
         let mut is_any_too_large = false;
         for (place, origin) in (self.first..).zip(self.origins.drain(..count)) {
-            let (reply, units) = match origin {
-                Origin::Ready(reply) => (reply, Few::new()),
-                Origin::Unit { unit, bucket } => {
-                    let reply = match answers[unit].leader {
-                        Some(leader) => cluster::led_by(router, bucket, leader).into(),
-                        None => answers[unit].next(),
-                    };
-                    (reply, Few::from_buf([unit]))
-                }
-                Origin::Split { split, units } => {
+            let units = Few::from_slice(origin.units());
+            let reply = match origin {
+                Origin::Ready(reply) => reply,
+                Origin::Unit { unit, bucket } => match answers[unit].leader {
+                    Some(leader) => cluster::led_by(router, bucket, leader).into(),
+                    None => answers[unit].next(),
+                },
+                Origin::Split { split, .. } => {
                     let replies = units.iter().map(|unit| match answers[*unit].next() {
                         Reply::Redirect(redirect) => redirect.to_error().into(),
                         reply => reply,
                     });
-                    (split.join(replies.collect()), Few::from_vec(units))
+                    split.join(replies.collect())
                 }
             };
             is_any_too_large |= reply.is_too_large();
@@ -150,7 +152,7 @@ impl Turn {
 }
 
 /// The replies of a unit, taken one by one.
-pub(super) struct Answer {
+pub(super) struct UnitReplies {
     target: Target,
     replies: std::vec::IntoIter<Reply>,
     /// So many of its last commands were not carried out: reads that were too large, and all behind them.
@@ -161,7 +163,7 @@ pub(super) struct Answer {
     leader: Option<NodeId>,
 }
 
-impl Answer {
+impl UnitReplies {
     fn of(target: Target, Settled { outcome, hint, .. }: Settled, mode: Mode) -> Self {
         let leader = match outcome {
             Outcome::NotDone(Refusal::NotLeader(leader)) if mode == Mode::Here => leader,
@@ -206,7 +208,7 @@ impl Answer {
     }
 }
 
-/// See [`Answer::undone`]. Where none is postponed, such an error may be that of a script which has written.
+/// See [`UnitReplies::undone`]. Where none is postponed, such an error may be that of a script which has written.
 fn undone(replies: &[Reply]) -> usize {
     let is_undone = |reply: &&Reply| match reply {
         Reply::Error(error) => reply.is_too_large() || matches!(&*error.code, "OOM" | "TRYAGAIN"),
@@ -246,7 +248,7 @@ mod tests {
             }
             let outcome =
                 Outcome::Done([&[ReplyError::reply_too_large().into()], &behind[..]].concat());
-            let answer = Answer::of(Target::Bucket(Bucket(1)), outcome.into(), Mode::Anywhere);
+            let answer = UnitReplies::of(Target::Bucket(Bucket(1)), outcome.into(), Mode::Anywhere);
             assert_eq!(turn.replies(&mut [answer], &router).len(), given);
             assert_eq!(turn.may_repeat(0), is_repeated, "{behind:?}");
         }
