@@ -3,6 +3,7 @@
 use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
+use crate::gate;
 use crate::newcomer::ran;
 use crate::nodes::NODES;
 use crate::reply::Reply;
@@ -60,7 +61,8 @@ fn a_larger_value_is_refused_at_its_header() {
 #[test]
 fn the_limit_is_raised_while_the_cluster_runs() {
     const MOST: usize = 8 * LIMIT;
-    let mut cluster = Cluster::start();
+    // Three nodes take seconds of processor time for such a value, and a request has ten.
+    let mut cluster = Cluster::start_with(gate::whole(), &[]);
     let mut client = cluster.client(1);
     says(&mut client, "SETBIT bits 400000000 1", "exceeds maximum allowed size");
     says(&mut client, "CONFIG SET proto-max-bulk-len 512mb", "between 1048576 and 67108864");
