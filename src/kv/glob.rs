@@ -10,23 +10,35 @@ use crate::effort::{Cost, Effort};
 /// Whether all of `text` matches `pattern`.
 #[must_use]
 pub fn matches(pattern: &[u8], text: &[u8]) -> bool {
-    compare(pattern, text, &mut 0, |_| true)
+    compare(pattern, text, &mut 0, |_| true, taken_by_star)
 }
 
 /// The same, and what it takes is counted. Once that is [too much](Effort::is_over), the answer means nothing.
 pub(in crate::kv) fn matches_with(pattern: &[u8], text: &[u8], effort: &Effort) -> bool {
     let mut pairs = 0;
-    let does = compare(pattern, text, &mut pairs, |pairs| effort.affords(Cost::Pairs(pairs)));
+    let goes_on = |pairs| effort.affords(Cost::Pairs(pairs));
+    let does = compare(pattern, text, &mut pairs, goes_on, taken_by_star);
     effort.spend(Cost::Pairs(pairs));
     does
 }
 
+/// How many bytes of a text a `*` has to take at least, if this is the pattern behind it.
+fn taken_by_star(behind: &[u8], text: &[u8]) -> usize {
+    match behind.first() {
+        None => text.len(),
+        Some(b'*' | b'?' | b'[' | b'\\') => 0,
+        Some(literal) => memchr::memchr(*literal, text).unwrap_or(text.len()),
+    }
+}
+
+/// `pairs` are part of the replicated state machine: bytes that are `skipped` count as if each had been compared.
 #[inline]
 fn compare(
     pattern: &[u8],
     text: &[u8],
     pairs: &mut usize,
     goes_on: impl Fn(usize) -> bool,
+    skipped: impl Fn(&[u8], &[u8]) -> usize,
 ) -> bool {
     let (mut at, mut read) = (0, 0);
     // Behind the last `*`: the rest of the pattern, and where the text that it must match begins.
@@ -55,7 +67,15 @@ fn compare(
         }
         let Some((behind_star, start)) = retry else { return false };
         at = behind_star;
-        read = start + 1;
+        let bytes = skipped(&pattern[at..], &text[start + 1..]);
+        if !goes_on(*pairs + bytes) {
+            while goes_on(*pairs) {
+                *pairs += 1;
+            }
+            return false;
+        }
+        *pairs += bytes;
+        read = start + 1 + bytes;
         retry = Some((behind_star, read));
     }
 }
@@ -107,6 +127,7 @@ fn in_class(class: &[u8], byte: u8) -> (bool, usize) {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::chance::Chance;
 
     #[test]
     fn patterns_match_as_in_redis() {
@@ -125,6 +146,25 @@ mod tests {
         for (pattern, text, expected) in cases {
             let found = matches(pattern.as_bytes(), text.as_bytes());
             assert_eq!(found, expected, "{pattern:?} on {text:?}");
+        }
+    }
+
+    #[test]
+    fn skipping_changes_neither_the_answer_nor_the_count() {
+        let mut chance = Chance::seeded(1);
+        for _ in 0..200_000 {
+            let mut word = |letters: &[u8], length| {
+                let length = chance.below(length);
+                let letter = |_| letters[chance.below(letters.len() as u64) as usize];
+                Vec::from_iter((0..length).map(letter))
+            };
+            let (pattern, text) = (word(br"****aabc?[]^\", 7), word(br"aaabbc*]\", 20));
+            let most = chance.below(60) as usize;
+            let with = |skipped: fn(&[u8], &[u8]) -> usize| {
+                let mut pairs = 0;
+                (compare(&pattern, &text, &mut pairs, |pairs| pairs <= most, skipped), pairs)
+            };
+            assert_eq!(with(taken_by_star), with(|_, _| 0), "{pattern:?} on {text:?}, {most}");
         }
     }
 
