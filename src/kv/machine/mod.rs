@@ -28,6 +28,7 @@
 //! | `marks` | what changes in a bucket that is on the move |
 //! | `digest` | the state in a few numbers, by which replicas are compared |
 //! | `saving` | all keys as a dump file of Redis has them |
+//! | `scanning` | a page of SCAN |
 //! | `page` | the next part of a copy, read at the source |
 //! | `dispatch` | from a command to the function that carries it out |
 //! | `strings`, `counters`, `keyspace`, `expiry`, `whole` | the commands, by family |
@@ -68,6 +69,7 @@ mod reads;
 mod rehearsal;
 mod runaways;
 mod saving;
+mod scanning;
 mod scouting;
 mod scripts;
 mod shares;

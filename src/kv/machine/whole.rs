@@ -1,20 +1,18 @@
-//! Commands that concern the whole group or a whole bucket: SCAN, DBSIZE, FLUSHALL and
+//! Commands that concern the whole group or a whole bucket: KEYS, DBSIZE, FLUSHALL and
 //! CLUSTER's looks into a slot. Work is bounded by a page; counting looks at no row.
 
 use super::buckets::BucketState;
 use super::fault::{Answer, DamagedRow, Fault};
-use super::layout::{data_hash, data_key, deadline_of, type_name};
+use super::layout::{data_hash, data_key, deadline_of};
 use super::marks::What;
 use super::state::Machine;
 use crate::database::{self, DATABASES};
 use crate::effort::Cost;
 use crate::ids::Bucket;
-use crate::kv::answer::check_time;
 use crate::kv::command::ScanPage;
-use crate::kv::glob;
 use crate::kv::migration::Ranges;
 use crate::kv::reply::{Reply, ReplyError};
-use crate::kv::scan::{Form, PAGE_BYTES_MAX, PAGE_KEYS_MAX, cursor, pattern_in, split};
+use crate::kv::scan::{Form, PAGE_KEYS_MAX, pattern_in};
 use crate::kv::whole::ClusterWide;
 use crate::limits::BUCKETS;
 use crate::rows::Rows;
@@ -23,14 +21,11 @@ use std::ops::ControlFlow;
 
 /// Steps of a script for which a row is looked at.
 const ROW_STEPS: u64 = 20;
-/// From this feature level on a page passes over buckets that have keys of other databases only.
-const PASSING_LEVEL: u32 = 11;
-/// From this one on a pattern of database 0 names no other, and RANDOMKEY passes over keys of others.
+/// From this feature level on a pattern of database 0 names no other, and RANDOMKEY passes over keys of others.
 pub(super) const APART_LEVEL: u32 = 14;
-/// So many keys of other databases count as one that is looked at; in a page from this feature level on, or a small
-/// database beside a large one would take as many steps as that.
+/// So many keys of other databases count as one look, or a small database would take as many steps as a large one
+/// beside it.
 pub(super) const OTHERS_PER_LOOK: usize = 100;
-const OTHERS_LEVEL: u32 = 31;
 
 impl Machine {
     /// Refuses what concerns all keys if other groups have some.
@@ -54,16 +49,7 @@ impl Machine {
         let page = |cursor, count, pattern: Option<Bytes>, kind| {
             let is_as_it_came = database == 0 && self.budget.level() < APART_LEVEL;
             let pattern = if is_as_it_came { pattern } else { pattern_in(database, pattern) };
-            let page = ScanPage { cursor, until: BUCKETS, count, pattern, kind };
-            match self.scan(rows, &page)? {
-                Reply::Array(mut parts) => match (parts.pop(), parts.pop()) {
-                    (Some(Reply::Array(keys)), Some(Reply::Integer(next))) => {
-                        Ok((next.cast_unsigned(), keys))
-                    }
-                    _ => Err(Fault::from(DamagedRow("a page"))),
-                },
-                _ => Err(DamagedRow("a page").into()),
-            }
+            self.page_of_keys(rows, &ScanPage { cursor, until: BUCKETS, count, pattern, kind })
         };
         match what {
             ClusterWide::DbSize => self.db_size(database),
@@ -106,88 +92,24 @@ impl Machine {
     ) -> Result<(), DamagedRow> {
         let from = self.layout.place(bucket, state.epoch, from_hash);
         let to = self.layout.bucket_end(bucket, state.epoch);
-        let (mut trouble, mut rows_seen) = (Ok(()), 0);
+        let mut flow = Ok(ControlFlow::Continue(()));
         rows.range(&from, &to, &mut |row, value| {
-            rows_seen += 1;
-            let mut look = || {
-                let deadline = deadline_of(value)?.0;
-                let live = deadline.is_none_or(|deadline| deadline > self.meta.time);
-                Ok(each(data_hash(row)?, data_key(row)?, live.then_some(value)).is_continue())
-            };
-            look().unwrap_or_else(|error| {
-                trouble = Err(error);
-                false
-            })
+            flow = self.show(row, value, &mut each);
+            matches!(flow, Ok(ControlFlow::Continue(())))
         });
-        self.work.set(self.work.get().saturating_add(rows_seen * ROW_STEPS));
-        trouble
+        flow.map(drop)
     }
 
-    pub(super) fn scan(&self, rows: &impl Rows, page: &ScanPage) -> Answer {
-        // A pattern names the database as keys do.
-        let pattern = page.pattern.as_ref().map(|pattern| database::split(pattern));
-        let database = pattern.map_or(0, |(database, _)| database);
-        let is_wanted = |key: &[u8], value: &[u8]| {
-            let kind = page.kind.as_ref();
-            kind.is_none_or(|kind| kind.eq_ignore_ascii_case(type_name(value).as_bytes()))
-                && pattern.is_none_or(|(_, glob)| glob::matches_with(glob, key, &self.effort))
-        };
-        let count = usize::try_from(page.count).unwrap_or(PAGE_KEYS_MAX).clamp(1, PAGE_KEYS_MAX);
-        let own_weight = match self.budget.level() {
-            ..OTHERS_LEVEL => 1,
-            _ => OTHERS_PER_LOOK.min(PAGE_KEYS_MAX / count),
-        };
-        let looks_max = count * own_weight;
-        let (mut from, mut from_hash) = split(page.cursor);
-        let mut keys = Vec::new();
-        let (mut looks, mut bytes) = (0, 0);
-        let (start, form) = (from, Form::of_pages(self.budget.level()));
-        loop {
-            let found = self.buckets.next_filled(from, page.until);
-            let next = found.and_then(Result::ok).map_or(BUCKETS, |(bucket, _)| bucket.0);
-            // Those that are empty are passed over quickly.
-            self.effort.spend(Cost::Buckets(usize::from(next.saturating_sub(from.0)) / 8));
-            let Some(found) = found else { break };
-            let (bucket, state) = match found {
-                Ok(found) => found,
-                // The page ends before a bucket of another group, and the next one is asked of that.
-                Err(redirect) if redirect.bucket() == start => return Err(redirect.into()),
-                Err(redirect) => return Ok(scan_reply(cursor(redirect.bucket(), 0), keys)),
-            };
-            if bucket != from {
-                from_hash = 0;
-            }
-            if self.budget.level() >= PASSING_LEVEL && self.keys_of(bucket, database) == 0 {
-                self.effort.spend(Cost::Buckets(2));
-                (from, from_hash) = (Bucket(bucket.0 + 1), 0);
-                continue;
-            }
-            if looks >= looks_max || bytes >= PAGE_BYTES_MAX {
-                return Ok(scan_reply(cursor(bucket, from_hash), keys));
-            }
-            let (mut before, mut next) = (None, None);
-            self.walk(rows, (bucket, state), from_hash, |hash, key, live| {
-                let full = looks >= looks_max || bytes >= PAGE_BYTES_MAX;
-                if full && form.tells_apart(before, hash) {
-                    next = Some(hash);
-                    return ControlFlow::Break(());
-                }
-                before = Some(hash);
-                let (home, key) = database::split(key);
-                looks += if home == database { own_weight } else { 1 };
-                if home == database && live.is_some_and(|value| is_wanted(key, value)) {
-                    bytes += key.len();
-                    keys.push(Reply::Bulk(Bytes::copy_from_slice(key)));
-                }
-                ControlFlow::Continue(())
-            })?;
-            check_time(&self.effort)?;
-            if let Some(next) = next {
-                return Ok(scan_reply(cursor(bucket, next), keys));
-            }
-            (from, from_hash) = (Bucket(bucket.0 + 1), 0);
-        }
-        Ok(scan_reply(0, keys))
+    /// One step of a [walk](Self::walk).
+    pub(super) fn show<T>(
+        &self,
+        row: &[u8],
+        value: &[u8],
+        to: impl FnOnce(u64, &[u8], Option<&[u8]>) -> T,
+    ) -> Result<T, DamagedRow> {
+        self.work.set(self.work.get().saturating_add(ROW_STEPS));
+        let live = deadline_of(value)?.0.is_none_or(|deadline| deadline > self.meta.time);
+        Ok(to(data_hash(row)?, data_key(row)?, live.then_some(value)))
     }
 
     pub(super) fn db_size(&self, database: u8) -> Answer {
@@ -244,11 +166,6 @@ impl Machine {
         self.buckets.get(bucket).ok_or_else(|| ReplyError::err("Invalid slot"))?;
         Ok(self.buckets.served(bucket)?)
     }
-}
-
-fn scan_reply(next: u64, keys: Vec<Reply>) -> Reply {
-    let next = i64::try_from(next).expect("a bucket has 14 bits and a hash 48");
-    Reply::Array(vec![Reply::Integer(next), Reply::Array(keys)])
 }
 
 pub(super) fn count_reply(count: u64) -> Reply {

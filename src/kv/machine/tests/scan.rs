@@ -223,3 +223,37 @@ fn keys_of_other_databases_do_not_use_up_a_page() {
     let Reply::Array(page) = replica.read(&Command::Scan(page)) else { panic!("no page") };
     assert!(matches!(&page[..], [Reply::Integer(0), Reply::Array(keys)] if keys.len() == 5));
 }
+
+#[test]
+fn buckets_that_lie_close_together_share_a_search() {
+    let replica = filled(40_000);
+    let before = replica.rows.ranges.get();
+    assert_eq!(scan_all(&replica, BUCKETS, 1_000).len(), 40_000);
+    let searches = replica.rows.ranges.get() - before;
+    assert!(searches < 1_000, "{searches} searches");
+}
+
+#[test]
+fn pages_and_their_price_are_the_same_with_forgotten_rows_between_their_buckets() {
+    let pages = |forgotten| {
+        let mut replica = filled(forgotten);
+        replica.run(Command::Flush);
+        for number in 0..15_000 {
+            let mut set = set(&format!("new{number}"), "v");
+            set.place_in(u8::from(number % 3 == 0));
+            replica.run(set);
+        }
+        let (machine, mut pages, mut at) = (&replica.machine, Vec::new(), 0);
+        _ = (machine.effort.take(), machine.work.take());
+        while at != 0 || pages.is_empty() {
+            let found = machine.page_of_keys(&replica.rows, &page(at, BUCKETS, 50));
+            let (next, keys) = found.expect("a page");
+            pages.push((keys, next, machine.effort.take(), machine.work.take()));
+            at = next;
+        }
+        pages
+    };
+    let clean = pages(0);
+    assert_eq!(clean.iter().map(|page| page.0.len()).sum::<usize>(), 10_000);
+    assert!(clean == pages(20_000));
+}
