@@ -307,17 +307,22 @@ fn metrics_that_nobody_reads_take_no_memory() {
 #[test]
 fn small_nodes_bear_many_clients_that_list_all_keys() {
     const KEYS: usize = 40_000;
+    const CLIENTS: u32 = 30;
     let Some(small) = Small::start("keys") else { return };
     let mut writer = small.cluster.client(1);
     for first in (0..KEYS).step_by(1_000) {
-        let pairs = String::from_iter((first..first + 1_000).map(|key| format!(" {key:0500} v")));
+        let pairs =
+            String::from_iter((first..first + 1_000).map(|key| format!(" {{a}}{key:0500} v")));
         assert!(writer.line(&format!("MSET{pairs}")).is_ok());
     }
-    thread::scope(|scope| {
-        for _ in 0..30 {
-            let mut client = small.cluster.client(2);
-            scope.spawn(move || assert_eq!(client.line("KEYS *").items().len(), KEYS));
-        }
-    });
-    small.check("30 lists of 20 MB");
+    let slot = writer.line("CLUSTER KEYSLOT a").integer();
+    for command in ["KEYS *", &format!("CLUSTER GETKEYSINSLOT {slot} {KEYS}")] {
+        thread::scope(|scope| {
+            for _ in 0..CLIENTS {
+                let mut client = small.cluster.client(2);
+                scope.spawn(move || assert_eq!(client.line(command).items().len(), KEYS));
+            }
+        });
+        small.check(&format!("{CLIENTS} times 20 MB for {command}"));
+    }
 }

@@ -12,9 +12,10 @@ pub(crate) struct Client {
 }
 
 impl Client {
-    /// Connects, with 15 s for any one reply.
+    /// Connects, with a minute for any one reply: that tells a node that hangs from a slow machine, on which some
+    /// replies take ten seconds.
     pub(crate) fn connect(address: &str) -> io::Result<Client> {
-        Client::connect_with(address, Duration::from_secs(15))
+        Client::connect_with(address, Duration::from_secs(60))
     }
 
     /// Connects with a limit for any one reply.

@@ -56,7 +56,7 @@ pub(crate) struct Registry {
     pub(super) following: Following,
     /// Held by who changes users or settings.
     pub(super) changing: tokio::sync::Mutex<()>,
-    /// Held by who makes a long reply to KEYS.
+    /// Held by who makes a long list of keys.
     pub(super) listing: tokio::sync::Mutex<()>,
     /// The first port that is served starts them.
     pub(super) chores: Once,

@@ -1,6 +1,7 @@
 //! Commands about the node: each goes to the file that answers it, the small ones stand here.
 
 use super::caller::Caller;
+use super::held::Held;
 use super::memory::Memory;
 use super::{acl, cluster, info, keyspace, sentinel, settings, shardgroup};
 use crate::actors::rounds::{Round, await_peers};
@@ -41,7 +42,7 @@ fn pubsub(question: &Question, tallies: Vec<Tally>, limits: Option<&Rights>) -> 
     }
 }
 
-pub(super) async fn run(caller: &Caller, command: ServerCommand) -> Reply {
+pub(super) async fn run(caller: &Caller, command: ServerCommand, room: &mut Held) -> Reply {
     let shared = caller.router.shared();
     let view = || cluster::view(&caller.router);
     let of_view = |answer: &dyn Fn(&ClusterView) -> Reply| match view() {
@@ -100,7 +101,7 @@ pub(super) async fn run(caller: &Caller, command: ServerCommand) -> Reply {
             cluster::ask_about(caller, bucket, Command::CountKeys { bucket }).await
         }
         ServerCommand::GetKeysInSlot { bucket, count } => {
-            keyspace::in_bucket(caller, bucket, count).await.unwrap_or_else(|error| error)
+            keyspace::in_bucket(caller, bucket, count, room).await.unwrap_or_else(|error| error)
         }
         ServerCommand::ShardGroupQuery { version: None } => {
             of_view(&|view| words(view.shardgroup_words()))

@@ -249,11 +249,13 @@ impl Connection {
                 if batch.turn.closing_write(&self.caller.router).is_some() =>
             {
                 batch.turn.is_ordered = true;
-                batch.turn.ready(Box::pin(server::run(&self.caller, command)).await);
+                let run = server::run(&self.caller, command, &mut self.answers);
+                batch.turn.ready(Box::pin(run).await);
             }
             Ok(Parsed::Server(command)) => {
                 self.flush(batch, output).await?;
-                batch.turn.ready(Box::pin(server::run(&self.caller, command)).await);
+                let run = server::run(&self.caller, command, &mut self.answers);
+                batch.turn.ready(Box::pin(run).await);
                 self.follow_policy();
             }
         }

@@ -80,7 +80,8 @@ impl Connection {
             match what {
                 Later::News(news) => self.publish(news, &mut rounds).await,
                 Later::Server(command) => {
-                    replies.push(Box::pin(server::run(&self.caller, command)).await);
+                    let run = server::run(&self.caller, command, &mut self.answers);
+                    replies.push(Box::pin(run).await);
                     self.follow_policy();
                 }
                 Later::Connection(command) => {

@@ -10,6 +10,7 @@ use crate::kv::{Command, Reply, ReplyError, ScanPage};
 use crate::shard::{Bounds, LEVEL_NEWEST, Table};
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
+use tokio::sync::MutexGuard;
 
 /// Keys looked at by one page of KEYS.
 const KEYS_PAGE: u32 = 1_000;
@@ -138,25 +139,50 @@ impl Walk {
     }
 }
 
-/// Its size is known only at its end. Room that it took on the way would keep large values waiting for seconds, so long
-/// lists are made one at a time, and take their room then.
+/// A reply of keys while it grows. Its size is known only at its end. Room that it took on the way would keep large
+/// values waiting for seconds, so long lists are made one at a time, and take their room then.
+struct List<'a> {
+    caller: &'a Caller,
+    room: &'a mut Held,
+    keys: Vec<Reply>,
+    bytes: usize,
+    alone: Option<MutexGuard<'a, ()>>,
+}
+
+impl<'a> List<'a> {
+    fn new(caller: &'a Caller, room: &'a mut Held) -> Self {
+        Self { caller, room, keys: Vec::new(), bytes: 0, alone: None }
+    }
+
+    async fn add(&mut self, keys: Vec<Reply>) -> Result<(), Reply> {
+        self.bytes += keys.iter().map(Reply::bytes).sum::<usize>();
+        self.keys.extend(keys);
+        if self.bytes > KEYS_BYTES_MAX {
+            return Err(ReplyError::err("too many keys for one reply; use SCAN").into());
+        }
+        if self.bytes > SHORT_BYTES_MAX && self.alone.is_none() {
+            // An earlier list of the same transaction may have the room for which the lock's holder waits.
+            self.room.answered();
+            self.alone = Some(self.caller.port.registry.listing.lock().await);
+        }
+        Ok(())
+    }
+
+    async fn finish(self) -> Reply {
+        if self.alone.is_some() {
+            self.room.hold(self.bytes + size_of_val(self.keys.as_slice())).await;
+        }
+        Reply::Array(self.keys)
+    }
+}
+
 pub(super) async fn keys(caller: &Caller, pattern: Bytes, room: &mut Held) -> Result<Reply, Reply> {
-    let (mut found, mut bytes, mut alone) = (Vec::new(), 0, None);
+    let mut list = List::new(caller, room);
     let mut walk = Walk::begin(caller, KEYS_PAGE, pattern_in(caller.database, Some(pattern)))?;
     while let Some(keys) = walk.more(caller).await? {
-        bytes += keys.iter().map(Reply::bytes).sum::<usize>();
-        found.extend(keys);
-        if bytes > KEYS_BYTES_MAX {
-            return Err(too_many());
-        }
-        if bytes > SHORT_BYTES_MAX && alone.is_none() {
-            alone = Some(caller.port.registry.listing.lock().await);
-        }
+        list.add(keys).await?;
     }
-    if alone.is_some() {
-        room.hold(bytes + size_of_val(found.as_slice())).await;
-    }
-    Ok(Reply::Array(found))
+    Ok(list.finish().await)
 }
 
 /// So many keys that a bucket has of database 0, or all if there are fewer.
@@ -164,29 +190,22 @@ pub(in crate::actors::redis) async fn in_bucket(
     caller: &Caller,
     bucket: Bucket,
     count: u32,
+    room: &mut Held,
 ) -> Result<Reply, Reply> {
-    let (mut found, mut bytes) = (Vec::new(), 0);
+    let mut list = List::new(caller, room);
     let first = from_start(count.clamp(1, KEYS_PAGE), None);
     let mut page = ScanPage { cursor: cursor(bucket, 0), until: bucket.0 + 1, ..first };
     loop {
         let reply = cluster::ask_about(caller, bucket, Command::Scan(page.clone())).await;
         let (next, mut keys) = opened(caller, Some(reply))?;
-        keys.truncate(count as usize - found.len());
-        bytes += keys.iter().map(Reply::bytes).sum::<usize>();
-        found.extend(keys);
-        if bytes > KEYS_BYTES_MAX {
-            return Err(too_many());
-        }
-        if next == 0 || found.len() == count as usize {
-            return Ok(Reply::Array(found));
+        keys.truncate(count as usize - list.keys.len());
+        list.add(keys).await?;
+        if next == 0 || list.keys.len() == count as usize {
+            return Ok(list.finish().await);
         }
         // Many of those that it looks at may be of other databases.
         (page.cursor, page.count) = (next, KEYS_PAGE);
     }
-}
-
-fn too_many() -> Reply {
-    ReplyError::err("too many keys for one reply; use SCAN").into()
 }
 
 pub(super) fn from_start(count: u32, pattern: Option<Bytes>) -> ScanPage {
