@@ -8,6 +8,7 @@ mod itself;
 mod keys;
 mod listening;
 mod long;
+mod repeats;
 mod replies;
 mod taking;
 mod touching;

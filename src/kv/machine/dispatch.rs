@@ -160,10 +160,11 @@ impl Machine {
         if !words.is_write() {
             return self.budget.answered(answer);
         }
-        // What several keys become may be large: it is counted before more comes.
-        let is_small =
+        // What a command on several keys stores may be large, and is counted when the desk is cleared. One that
+        // needs no room (no `DENYOOM`) stores little.
+        let may_stay =
             || !words.spec().is(flag::DENYOOM) && self.desk.may_last(self.budget.level());
-        if words.has_several_keys() && !is_small() {
+        if words.has_several_keys() && !may_stay() {
             self.clear_desk(rows);
         }
         answer

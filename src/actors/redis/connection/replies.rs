@@ -11,9 +11,9 @@ use crate::actors::redis::turn::Turn;
 use crate::actors::redis::values::value_bytes;
 use crate::actors::tallies::{self, Answered};
 use crate::kv::acl::Denial;
-use crate::kv::parse::{Parsed, Resolved, parse, resolve};
+use crate::kv::parse::Resolved;
 use crate::kv::spec::{Name, flag};
-use crate::kv::{End, Reply, ReplyError, Words};
+use crate::kv::{End, Reply, ReplyError};
 use crate::limits::FRAME_BYTES_MAX;
 use bytes::Bytes;
 use std::time::{Duration, Instant};
@@ -184,63 +184,6 @@ impl Connection {
         tallies::refused(&error.code);
         tracing::debug!(client = %self.caller.entry.address, "a client is let go: {error}");
         output.write().await.err().unwrap_or_else(|| std::io::ErrorKind::ConnectionAborted.into())
-    }
-
-    /// Asks anew, and alone, for a reply; `None` if the command is no matter of keys.
-    pub(super) async fn repeat<S: AsyncRead + AsyncWrite + Unpin>(
-        &mut self,
-        arguments: &[Bytes],
-        database: u8,
-        output: &mut Output<'_, S>,
-    ) -> std::io::Result<Option<Reply>> {
-        let mut alone = Batch::new(Instant::now(), &self.value_size, 1);
-        self.add_again(&mut alone, arguments, database, output).await?;
-        Ok(self.finish(&mut alone.turn, 0, output.given_up()).await.pop())
-    }
-
-    /// Adds a read to those that are asked anew together.
-    async fn add_stale<S: AsyncRead + AsyncWrite + Unpin>(
-        &mut self,
-        stale: &mut Option<Box<Batch>>,
-        pending: Pending,
-        reply: Reply,
-        output: &mut Output<'_, S>,
-    ) -> std::io::Result<()> {
-        let new = || Batch { is_repeated: true, ..Batch::new(Instant::now(), &self.value_size, 1) };
-        let batch = stale.get_or_insert_with(|| Box::new(new()));
-        if !self.add_again(batch, &pending.request.arguments, pending.database, output).await? {
-            batch.turn.ready(reply);
-        }
-        batch.pending.push(pending);
-        Ok(())
-    }
-
-    /// Gives a command a place in a batch's turn; `false` if it is no matter of keys.
-    async fn add_again<S: AsyncRead + AsyncWrite + Unpin>(
-        &mut self,
-        batch: &mut Batch,
-        arguments: &[Bytes],
-        database: u8,
-        output: &mut Output<'_, S>,
-    ) -> std::io::Result<bool> {
-        match self.parsed(arguments, database) {
-            Ok(Parsed::Data(command)) => self.data(batch, command, output).await?,
-            Ok(Parsed::Split(split)) => self.split(batch, split, output).await?,
-            _ => return Ok(false),
-        }
-        Ok(true)
-    }
-
-    /// By which words the reply to a command can be told at any size.
-    fn long_read(&self, pending: &Pending) -> Option<Words> {
-        match self.parsed(&pending.request.arguments, pending.database) {
-            Ok(Parsed::Data(command)) => command.as_long_read(self.caller.router.level()),
-            _ => None,
-        }
-    }
-
-    fn parsed(&self, arguments: &[Bytes], database: u8) -> Result<Parsed, ReplyError> {
-        self.place(parse(resolve(arguments)?, arguments)?, database)
     }
 
     /// What was queued counts when it is carried out.
