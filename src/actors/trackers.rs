@@ -175,6 +175,12 @@ impl Table {
     }
 }
 
+/// There may be a million keys, and workers and apply threads wait for the table.
+fn free_unlocked<T>(table: MutexGuard<'_, Table>, keys: T) {
+    drop(table);
+    drop(keys);
+}
+
 impl Trackers {
     fn table(&self) -> MutexGuard<'_, Table> {
         self.table.lock().unwrap_or_else(PoisonError::into_inner)
@@ -201,8 +207,9 @@ impl Trackers {
         let mut table = self.table();
         table.remove(id);
         if table.clients.is_empty() {
-            *table = Table::default();
+            let keys = std::mem::take(&mut *table);
             self.is_any.store(false, SeqCst);
+            free_unlocked(table, keys);
         }
     }
 
@@ -306,7 +313,9 @@ impl Trackers {
 
     /// All keys of a database are gone.
     pub(crate) fn flushed(&self) {
-        self.table().invalidate_all();
+        let mut table = self.table();
+        let readers = table.invalidate_all();
+        free_unlocked(table, readers);
     }
 
     /// Any key may have changed. Redis says so only of a flush, and Lettuce (`DefaultRedisCache`) evicts only what
@@ -315,6 +324,7 @@ impl Trackers {
         let mut table = self.table();
         let readers = table.invalidate_all();
         table.name(&readers);
+        free_unlocked(table, readers);
     }
 
     /// Forgets keys until there are no more than so many, of so many bytes.
