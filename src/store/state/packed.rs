@@ -19,8 +19,9 @@ use std::borrow::Cow;
 const PACKED: u8 = 0xff;
 /// Smaller rows share a block of fjall's (4 KiB).
 const BYTES_MIN: usize = 4 * 1024;
-/// So much of a row is packed first, to see whether it is worth it.
-const SAMPLE_BYTES: usize = 16 * 1024;
+/// So much of a row is packed first, to see whether it is worth it. A part of a long string, 16 KiB and a header, is
+/// its own sample.
+const SAMPLE_BYTES: usize = 17 * 1024;
 /// The mark and the length.
 const HEADER: usize = 1 + size_of::<u32>();
 
