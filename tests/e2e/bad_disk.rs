@@ -94,7 +94,7 @@ fn a_missing_log() {
 
 #[test]
 fn a_follower_gets_a_snapshot_for_what_its_leader_cannot_read_back() {
-    let mut cluster = Cluster::start_plain(gate::half());
+    let mut cluster = Cluster::start_plain(gate::half().steady());
     let leader = cluster.wait_until_settled().group(1).leader.expect("it is led");
     let follower = if leader == 3 { 2 } else { 3 };
     cluster.kill(follower);

@@ -52,7 +52,7 @@ impl ByHand {
     pub(crate) fn start_at(permit: Permit, ports: Ports, given: BTreeMap<u16, Given>) -> ByHand {
         let folder = tempfile::Builder::new()
             .prefix("e2e-")
-            .tempdir_in(env!("CARGO_TARGET_TMPDIR"))
+            .tempdir_in(permit.place)
             .expect("a temporary folder");
         let data = folder.path().join("data");
         let certs = data.join("certs");

@@ -6,6 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
+use crate::gate;
 use crate::nodes::{NODES, Nodes};
 use crate::process;
 use crate::resp::request;
@@ -17,7 +18,7 @@ const VALUE_BYTES: usize = 16 * 1024;
 #[test]
 #[ignore = "long, and alone on the machine: run with --ignored"]
 fn a_follower_that_missed_a_lot() {
-    let mut cluster = Cluster::start_alone();
+    let mut cluster = Cluster::start_with(gate::whole().steady(), &[]);
     let status = cluster.wait_until_settled();
     let victim = (1..=NODES).min_by_key(|&node| status.leads(node)).expect("there are nodes");
     cluster.kill(victim);
@@ -70,7 +71,7 @@ fn a_follower_that_missed_a_lot() {
     assert!(more.load(Ordering::Relaxed) > 0, "writes went on meanwhile");
     let after = cluster.status();
     // The lead of the config group is handed back to it in time; a slow disk moves leads too.
-    assert!(after.has_slow_disk() || missed.data_leaders() == after.data_leaders(), "{after:?}");
+    assert!(cluster.had_slow_disk() || missed.data_leaders() == after.data_leaders(), "{after:?}");
     assert!(peak < 700_000_000, "the follower took {peak} bytes");
 
     // What it caught up with is right: read through it, in a group that must be served by someone anyway.

@@ -17,15 +17,12 @@ use crate::gate::{self, Permit};
 use crate::keeper::Keeper;
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
+use crate::place;
 use crate::port;
 use crate::process::{self, Started};
 
 /// The built program.
 pub(crate) const PROGRAM: &str = env!("CARGO_BIN_EXE_eraftd");
-
-/// Where clusters keep their data: in the target folder, because it is on a disk, which /tmp often is not, and syncs
-/// must be real.
-const TARGET: &str = env!("CARGO_TARGET_TMPDIR");
 
 /// `ready` must come within this time.
 pub(crate) const READY_LIMIT: Duration = Duration::from_secs(30);
@@ -59,6 +56,11 @@ impl Cluster {
         Cluster::launch(gate::half(), &[])
     }
 
+    /// The same for a test that counts on who leads.
+    pub(crate) fn start_steady() -> Cluster {
+        Cluster::launch(gate::half().steady(), &[])
+    }
+
     /// The same for a test that mostly waits.
     pub(crate) fn start_calm() -> Cluster {
         Cluster::launch(gate::little(), &[])
@@ -80,45 +82,47 @@ impl Cluster {
         let permit = gate::half();
         let cell = SHARED.get_or_init(|| Mutex::new(None));
         let mut guard = cell.lock().unwrap_or_else(|broken| broken.into_inner());
-        let cluster = guard.get_or_insert_with(|| Cluster::launch_in(None, &[], TARGET.as_ref()));
+        let cluster =
+            guard.get_or_insert_with(|| Cluster::launch_in(place::steady(), None, NODES, &[], ""));
         Shared { nodes: cluster.nodes.clone(), _permit: permit }
     }
 
     /// The same, after a shell has done this: what it sets for itself, all nodes inherit.
     pub(crate) fn start_after(permit: Permit, before: &str, flags: &[&str]) -> Cluster {
-        Cluster::launch_all(Some(permit), NODES, flags, TARGET.as_ref(), before)
+        Cluster::launch_all(Some(permit), NODES, flags, before)
     }
 
     /// The same, with its data under `place`.
     pub(crate) fn start_in(permit: Permit, place: &Path) -> Cluster {
-        Cluster::launch_in(Some(permit), &[], place)
+        Cluster::launch_in(place, Some(permit), NODES, &[], "")
     }
 
     /// A cluster of so many nodes, each group on so many of them.
     pub(crate) fn start_wide(permit: Permit, nodes: u16, replication: u16) -> Cluster {
         let [count, replicas] = [nodes, replication].map(|number| number.to_string());
         let flags = ["--nodes", &count, "--replication", &replicas, "--groups", "1"];
-        Cluster::launch_all(Some(permit), nodes, &flags, TARGET.as_ref(), "")
+        Cluster::launch_all(Some(permit), nodes, &flags, "")
     }
 
     fn launch(permit: Permit, flags: &[&str]) -> Cluster {
-        Cluster::launch_in(Some(permit), flags, TARGET.as_ref())
-    }
-
-    fn launch_in(permit: Option<Permit>, flags: &[&str], place: &Path) -> Cluster {
-        Cluster::launch_all(permit, NODES, flags, place, "")
+        Cluster::launch_all(Some(permit), NODES, flags, "")
     }
 
     /// As a new user starts one: a single group has all keys. A test's second cluster needs no permit.
     pub(crate) fn start_plain(permit: impl Into<Option<Permit>>) -> Cluster {
-        Cluster::launch_all(permit.into(), NODES, &[PLAIN], TARGET.as_ref(), "")
+        Cluster::launch_all(permit.into(), NODES, &[PLAIN], "")
     }
 
-    fn launch_all(
+    fn launch_all(permit: Option<Permit>, count: u16, flags: &[&str], before: &str) -> Cluster {
+        let place = permit.as_ref().map_or(place::disk(), |permit| permit.place);
+        Cluster::launch_in(place, permit, count, flags, before)
+    }
+
+    fn launch_in(
+        place: &Path,
         permit: Option<Permit>,
         count: u16,
         flags: &[&str],
-        place: &Path,
         before: &str,
     ) -> Cluster {
         // Most tests want keys in several groups.

@@ -205,7 +205,7 @@ fn move_lead_from(cluster: &Cluster, leader: u16) {
 
 #[test]
 fn a_pipeline_and_a_wait_end_where_they_have_begun() {
-    let cluster = Cluster::start_plain(gate::half());
+    let cluster = Cluster::start_plain(gate::half().steady());
     let (leader, mut client) = until("the leader takes it", || {
         let leader = cluster.status().group(1).leader?;
         let mut client = cluster.cluster_client(leader);
@@ -227,7 +227,7 @@ fn a_pipeline_and_a_wait_end_where_they_have_begun() {
 
 #[test]
 fn a_client_that_watches_is_not_sent_away_from_its_watches() {
-    let cluster = Cluster::start_plain(gate::half());
+    let cluster = Cluster::start_plain(gate::half().steady());
     let (leader, [mut late, mut lucky]) = until("the leader takes WATCH", || {
         let leader = cluster.status().group(1).leader?;
         let mut clients = [leader; 2].map(|node| cluster.cluster_client(node));
@@ -281,7 +281,7 @@ fn after_readonly_every_replica_answers_reads() {
 
 #[test]
 fn the_truth_follows_a_new_leader() {
-    let cluster = Cluster::start();
+    let cluster = Cluster::start_steady();
     let status = cluster.status();
     let leader =
         status.data_groups().find_map(|group| group.leader).expect("a data group has a leader");

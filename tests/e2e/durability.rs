@@ -15,6 +15,7 @@ use crate::reply::Reply;
 use crate::resp::Client;
 use crate::scale;
 use crate::stop::Stop;
+use crate::talk::until;
 
 const WRITERS: usize = 64;
 const KEYS_AT_ONCE: usize = 3;
@@ -166,11 +167,9 @@ fn kill_of_a_random_node() {
     write_and_check(&mut cluster, rounds, |cluster, round| {
         let node = if round % 2 == 0 {
             // Every other time surely a leader.
-            cluster
-                .status()
-                .data_groups()
-                .find_map(|group| group.leader)
-                .expect("a data group has a leader")
+            until("a data group has a leader", || {
+                cluster.status().data_groups().find_map(|group| group.leader)
+            })
         } else {
             (std::process::id() as u16 + round as u16) % NODES + 1
         };

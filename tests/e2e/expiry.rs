@@ -73,11 +73,8 @@ fn expired_keys_leave_without_anyone_asking_for_them() {
 
 #[test]
 fn an_expired_key_does_not_come_back_with_a_new_leader() {
-    let cluster = Cluster::start();
-    let status = cluster.status();
-    let leader =
-        status.data_groups().find_map(|group| group.leader).expect("a data group has a leader");
-    let key = cluster.key_led_by(leader).expect("a leader leads buckets");
+    let cluster = Cluster::start_steady();
+    let (leader, key) = cluster.led_key();
     let other = leader % NODES + 1;
     let mut client = cluster.client(other);
     assert!(client.command(&["SET", &key, "v", "PX", "300"]).is_ok());

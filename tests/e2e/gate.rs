@@ -3,8 +3,10 @@
 //!
 //! Long tests that take the whole machine are `#[ignore]`d: `-- --ignored` runs them, as CI does.
 
+use std::path::Path;
 use std::sync::{Condvar, Mutex};
 
+use crate::place;
 use crate::scale;
 
 /// Places for tests that work, and for tests that wait. Neither kind takes the other's, so the processor has work.
@@ -30,7 +32,19 @@ static FREE: Mutex<Places> = Mutex::new(ALL);
 static CHANGED: Condvar = Condvar::new();
 
 /// Some places, given back when dropped.
-pub(crate) struct Permit(Places);
+pub(crate) struct Permit {
+    taken: Places,
+    /// Where the test's cluster keeps its data.
+    pub(crate) place: &'static Path,
+}
+
+impl Permit {
+    /// For a test that counts on who leads: see [`place::steady`].
+    pub(crate) fn steady(mut self) -> Self {
+        self.place = place::steady();
+        self
+    }
+}
 
 /// For a test that mostly waits for the timers of nodes.
 pub(crate) fn little() -> Permit {
@@ -57,13 +71,13 @@ fn take(places: Places) -> Permit {
     let lacks = |free: &mut Places| free.iter().zip(places).any(|(free, wanted)| *free < wanted);
     let mut free = CHANGED.wait_while(free, lacks).expect("nothing panics under this lock");
     free.iter_mut().zip(places).for_each(|(free, taken)| *free -= taken);
-    Permit(places)
+    Permit { taken: places, place: place::disk() }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
         let mut free = FREE.lock().expect("nothing panics under this lock");
-        free.iter_mut().zip(self.0).for_each(|(free, taken)| *free += taken);
+        free.iter_mut().zip(self.taken).for_each(|(free, taken)| *free += taken);
         CHANGED.notify_all();
     }
 }

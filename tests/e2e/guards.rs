@@ -20,6 +20,7 @@ use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 use crate::cluster::Cluster;
+use crate::gate;
 use crate::nodes::Nodes;
 use crate::outside;
 
@@ -108,7 +109,7 @@ fn open_to_others(path: &Path) -> Vec<String> {
 fn silent_connections_keep_nobody_waiting() {
     let (_, most) = getrlimit(Resource::RLIMIT_NOFILE).expect("a limit");
     setrlimit(Resource::RLIMIT_NOFILE, most, most).expect("it may be raised");
-    let cluster = Cluster::start_alone();
+    let cluster = Cluster::start_with(gate::whole().steady(), &[]);
     cluster.wait_until_settled();
     let key = cluster.key_led_by(1).expect("node 1 leads something");
     let mut standing = cluster.client(1);

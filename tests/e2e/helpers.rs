@@ -66,7 +66,7 @@ fn bytes_per_commit(nodes: &Nodes, through: u16) -> f64 {
 #[test]
 #[ignore = "long, and alone on the machine: run with --ignored"]
 fn secretaries_halve_what_the_leader_sends_and_may_die_at_any_time() {
-    let mut cluster = Cluster::start_wide(gate::whole(), NODES, REPLICAS);
+    let mut cluster = Cluster::start_wide(gate::whole().steady(), NODES, REPLICAS);
     let (inside, outside) = places(&cluster);
     assert_eq!((inside.len(), outside.len()), (5, 2));
     let all_follow = |status: &Status| {

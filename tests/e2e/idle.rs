@@ -4,6 +4,7 @@ use std::thread;
 use std::time::Duration;
 
 use crate::cluster::Cluster;
+use crate::gate;
 use crate::nodes::NODES;
 use crate::process;
 use crate::scale;
@@ -11,7 +12,7 @@ use crate::scale;
 #[test]
 #[ignore = "long, and alone on the machine: run with --ignored"]
 fn an_idle_cluster_uses_little_and_its_config_log_does_not_grow() {
-    let cluster = Cluster::start_alone();
+    let cluster = Cluster::start_with(gate::whole().steady(), &[]);
     // Until leads have been handed to where they belong, and what the start left over is done.
     thread::sleep(Duration::from_secs(10));
     let before = cluster.status();

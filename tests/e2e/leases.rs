@@ -35,7 +35,7 @@ fn without_the_flag_no_read_is_served_by_lease() {
 
 #[test]
 fn with_the_flag_reads_are_served_by_lease_and_counted() {
-    let cluster = Cluster::start_with(gate::half(), &["--lease-reads"]);
+    let cluster = Cluster::start_with(gate::half().steady(), &["--lease-reads"]);
     let leader = cluster.wait_until_settled().group(1).leader.expect("a leader");
     let key = cluster.key_led_by(leader).expect("it answers for something");
     let mut client = cluster.cluster_client(leader);

@@ -108,7 +108,7 @@ struct Breakable {
 impl Breakable {
     fn start() -> Self {
         let given = Given { advertise: Some(STAND_IN.into()), ..Given::default() };
-        let (permit, ports) = (gate::little(), port::dev());
+        let (permit, ports) = (gate::little().steady(), port::dev());
         let links =
             [0, 1].map(|at| Link::start(ports.redis + at, ports.redis + 1 - at, Duration::ZERO));
         let given = BTreeMap::from([(1, given.clone()), (2, given)]);
@@ -239,7 +239,7 @@ fn messages_go_round_a_broken_link_once_and_in_their_order() {
 #[test]
 fn a_value_that_takes_seconds_to_reach_the_followers_costs_no_lead() {
     let given = Given { advertise: Some(STAND_IN.into()), ..Given::default() };
-    let (permit, ports) = (gate::half(), port::dev());
+    let (permit, ports) = (gate::half().steady(), port::dev());
     let _links = [1, 2].map(|at| Link::start(ports.redis + at, 0, Duration::from_nanos(600)));
     let cluster = ByHand::start_at(permit, ports, BTreeMap::from([(2, given.clone()), (3, given)]));
     let status = cluster.wait_for_status("node 1 leads", WHOLE, |status| {
@@ -252,13 +252,13 @@ fn a_value_that_takes_seconds_to_reach_the_followers_costs_no_lead() {
     let term = |group: &Group| group.replicas.iter().map(|replica| replica.term).max();
     let is_kept =
         |group: &Group| group.leader != Some(1) || term(after.group(group.id)) == term(group);
-    assert!(after.has_slow_disk() || status.data_groups().all(is_kept), "{status:?}\n{after:?}");
+    assert!(cluster.had_slow_disk() || status.data_groups().all(is_kept), "{status:?}\n{after:?}");
 }
 
 /// A cluster in which node 1 leads the keys, and each byte towards node 2 takes so long.
 fn with_thin_link(per_byte: Duration) -> (Link, ByHand) {
     let given = Given { advertise: Some(STAND_IN.into()), ..Given::default() };
-    let (permit, ports) = (gate::half(), port::dev());
+    let (permit, ports) = (gate::half().steady(), port::dev());
     let link = Link::start(ports.redis + 1, 0, per_byte);
     let cluster = ByHand::start_at(permit, ports, BTreeMap::from([(2, given)]));
     let output = cluster.ctl(&["leader", "transfer", "1", "1"]);

@@ -160,7 +160,7 @@ fn a_reply_that_has_begun_comes_whole_though_the_lead_moves() {
         reader.await_reply().expect("it begins");
     }
     assert_eq!(writer.line("DEL list"), Reply::Integer(1));
-    let next = cluster.status().group(1).leader.expect("somebody leads") % NODES + 1;
+    let next = cluster.led_key().0 % NODES + 1;
     let moved = cluster.ctl(&["leader", "transfer", "1", &next.to_string()]);
     assert!(moved.status.success(), "{}", text(&moved));
     let list = Reply::Array(elements().map(|element| Reply::Bulk(element.into())).collect());

@@ -82,6 +82,7 @@ mod multi_key;
 mod native;
 mod observers;
 mod pipelines;
+mod place;
 mod published;
 mod queues;
 mod readiness;

@@ -142,6 +142,13 @@ impl Nodes {
         (0..400).map(|n| format!("led:{n}")).find(|key| !client.command(&["GET", key]).is_error())
     }
 
+    /// A node that leads keys, and one of them. Leads may be on their way.
+    pub(crate) fn led_key(&self) -> (u16, String) {
+        until("somebody leads", || {
+            (1..=self.count).find_map(|node| Some((node, self.key_led_by(node)?)))
+        })
+    }
+
     /// `GET path` on a node's HTTP port: status and body.
     pub(crate) fn http_get(&self, node: u16, path: &str) -> (u16, String) {
         use std::io::{Read, Write};

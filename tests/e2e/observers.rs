@@ -71,7 +71,7 @@ fn forwarded(cluster: &Nodes, node: u16) -> f64 {
 #[test]
 #[ignore = "long, and alone on the machine: run with --ignored"]
 fn an_observer_reads_what_was_written_a_moment_ago() {
-    let (cluster, observer) = start(gate::whole());
+    let (cluster, observer) = start(gate::whole().steady());
     let mut client = cluster.client(observer);
     for n in 0..200 {
         assert!(client.command(&["SET", &format!("old:{n}"), &n.to_string()]).is_ok());

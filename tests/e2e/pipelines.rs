@@ -123,7 +123,7 @@ fn the_scripts_of_a_client_that_tracks_go_together_and_are_tracked() {
 #[test]
 fn reads_behind_a_long_reply_go_together() {
     const READS: u32 = 200;
-    let cluster = Cluster::start_plain(gate::half());
+    let cluster = Cluster::start_plain(gate::half().steady());
     let leader = cluster.wait_until_settled().group(1).leader.expect("a leader");
     let mut client = cluster.client(leader % NODES + 1);
     client.command(&["RPUSH", "long", &"x".repeat(2_000_000)]);

@@ -6,7 +6,7 @@ use crate::resp::Client;
 
 #[test]
 fn clients_of_a_published_port_are_sent_to_published_addresses() {
-    let mut cluster = Cluster::start();
+    let mut cluster = Cluster::start_steady();
     let address = format!("127.0.0.1:{}", port::one());
     let published = "1=outside.test:7001,2=outside.test:7002,3=[2001:db8::3]:7003";
     cluster.kill(1);

@@ -122,8 +122,7 @@ fn flow(length: Duration, kill_every: Option<Duration>) {
                 thread::sleep(Duration::from_millis(50));
                 if kill_every.is_some_and(|every| began.elapsed() >= every * (kills + 1)) {
                     kills += 1;
-                    let leader = (1..=NODES).find(|node| cluster.key_led_by(*node).is_some());
-                    let leader = leader.expect("somebody leads");
+                    let (leader, _) = cluster.led_key();
                     cluster.kill(leader);
                     thread::sleep(Duration::from_secs(1));
                     cluster.revive(leader);

@@ -62,7 +62,7 @@ fn a_rolling_restart_costs_clients_a_connection_and_nothing_else() {
 
 #[test]
 fn a_lead_that_is_moved_by_hand_stays_and_costs_clients_nothing() {
-    let cluster = Cluster::start();
+    let cluster = Cluster::start_steady();
     let mut moved = cluster.wait_until_whole(Duration::from_secs(30));
     under_load(&cluster, 12, || {
         for _ in 0..scale::pick(30, 4) {
@@ -78,5 +78,5 @@ fn a_lead_that_is_moved_by_hand_stays_and_costs_clients_nothing() {
         thread::sleep(Duration::from_secs(5));
     });
     let after = cluster.status();
-    assert!(after.has_slow_disk() || after.data_leaders() == moved.data_leaders(), "{after:?}");
+    assert!(cluster.had_slow_disk() || after.data_leaders() == moved.data_leaders(), "{after:?}");
 }

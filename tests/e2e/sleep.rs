@@ -47,7 +47,7 @@ fn write_everywhere(nodes: &Nodes, through: u16, value: &str) {
 #[ignore = "long, and alone on the machine: run with --ignored"]
 fn idle_groups_sleep_and_those_of_a_dead_node_find_other_leaders() {
     let groups = scale::pick(1000, 100);
-    let cluster = Cluster::start_with(gate::whole(), &["--groups", &groups.to_string()]);
+    let cluster = Cluster::start_with(gate::whole().steady(), &["--groups", &groups.to_string()]);
     let everybody: Vec<u16> = (1..=NODES).collect();
     // Leads are handed to where they belong some at a time.
     wait_until("all groups sleep", Duration::from_secs(90), || all_sleep(&cluster, &everybody));

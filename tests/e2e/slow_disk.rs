@@ -5,16 +5,9 @@ use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
 use crate::metrics::samples;
-use crate::nodes::{NODES, Nodes};
+use crate::nodes::NODES;
 use crate::resp::Client;
 use crate::tracer::Tracer;
-
-/// A data group's leader, and a key of one of its groups.
-fn led_key(cluster: &Nodes) -> (u16, String) {
-    let status = cluster.wait_until_whole(Duration::from_secs(30));
-    let leader = status.data_groups().find_map(|group| group.leader).expect("there is a leader");
-    (leader, cluster.key_led_by(leader).expect("it answers for something"))
-}
 
 /// Writes through `client` until a write took no longer than 150 ms; how long that went on.
 fn until_quick(client: &mut Client, key: &str, limit: Duration) -> Duration {
@@ -33,7 +26,8 @@ fn until_quick(client: &mut Client, key: &str, limit: Duration) -> Duration {
 #[ignore = "long, and alone on the machine: run with --ignored"]
 fn a_leader_whose_syncs_are_slow_hands_over_and_gets_the_lead_back_when_they_are_not() {
     let cluster = Cluster::start_alone();
-    let (leader, key) = led_key(&cluster);
+    cluster.wait_until_settled();
+    let (leader, key) = cluster.led_key();
     let other = leader % NODES + 1;
     let mut client = cluster.client(other);
     assert!(client.command(&["SET", &key, "v"]).is_ok());
@@ -69,7 +63,8 @@ fn a_leader_whose_syncs_are_slow_hands_over_and_gets_the_lead_back_when_they_are
 #[test]
 fn a_leader_whose_syncs_do_not_end_is_replaced() {
     let cluster = Cluster::start_alone();
-    let (leader, key) = led_key(&cluster);
+    cluster.wait_until_settled();
+    let (leader, key) = cluster.led_key();
     let mut client = cluster.client(leader % NODES + 1);
     assert!(client.command(&["SET", &key, "v"]).is_ok());
     let stuck = ["-e", "trace=fdatasync", "-e", "inject=fdatasync:delay_enter=30000000"];

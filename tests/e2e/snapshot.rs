@@ -31,8 +31,8 @@ const CUT: Duration = Duration::from_secs(6);
 #[test]
 #[ignore = "long, and alone on the machine: run with --ignored"]
 fn a_snapshot_goes_on_after_its_link_was_cut() {
-    // Alone: a slow sync moves the lead, and the next leader begins anew.
-    let mut cluster = Cluster::start_with(gate::whole(), &["--snapshot-rate", RATE]);
+    // Another leader would begin anew.
+    let mut cluster = Cluster::start_with(gate::whole().steady(), &["--snapshot-rate", RATE]);
     let status = cluster.wait_until_whole(Duration::from_secs(30));
     let mut client = cluster.client(1);
     assert!(client.command(&["SET", &key(0), "first"]).is_ok());
@@ -101,7 +101,7 @@ fn a_snapshot_goes_on_after_its_link_was_cut() {
 #[ignore = "long, and alone on the machine: run with --ignored"]
 fn no_copy_stays_out_of_date_while_a_replica_waits_for_its_turn() {
     // A snapshot takes longer than a client waits.
-    let cluster = Cluster::start_with(gate::whole(), &["--snapshot-rate", "1"]);
+    let cluster = Cluster::start_with(gate::whole().steady(), &["--snapshot-rate", "1"]);
     for group in ["1", "2"] {
         ctl(&cluster, &["leader", "transfer", group, "1"]);
     }

@@ -70,9 +70,8 @@ fn the_third_replica_gets_everything_by_fewer_syncs() {
 #[test]
 fn a_node_whose_sync_fails_stops_and_its_peers_go_on() {
     let cluster = Cluster::start();
-    let status = cluster.wait_until_whole(Duration::from_secs(30));
-    let leader = status.data_groups().find_map(|group| group.leader).expect("there is a leader");
-    let key = cluster.key_led_by(leader).expect("it answers for something");
+    cluster.wait_until_whole(Duration::from_secs(30));
+    let (leader, key) = cluster.led_key();
     let mut client = cluster.client(leader % NODES + 1);
     assert!(client.command(&["SET", &key, "before"]).is_ok());
     let process = cluster.process(leader);

@@ -248,9 +248,8 @@ fn who_waits_for_a_stream_gets_what_comes_from_then_on() {
 
 #[test]
 fn waiting_outlives_the_leader() {
-    let cluster = Cluster::start();
-    let led = (1..=NODES).find_map(|node| Some((node, cluster.key_led_by(node)?)));
-    let (leader, key) = led.expect("somebody leads");
+    let cluster = Cluster::start_steady();
+    let (leader, key) = cluster.led_key();
     let [one, other] = [1, 2].map(|step| (leader + step - 1) % NODES + 1);
     let mut client = cluster.client(one);
     begin(&mut client, &format!("BRPOP {key} 0"));

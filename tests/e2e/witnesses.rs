@@ -3,14 +3,13 @@
 use std::time::Duration;
 
 use crate::cluster::Cluster;
-use crate::gate;
 use crate::metrics::samples;
 use crate::nodes::NODES;
 
 #[test]
 fn reads_through_a_follower_need_no_round_and_see_what_was_written_elsewhere() {
     const READS: u32 = 200;
-    let cluster = Cluster::start_with(gate::half(), &[]);
+    let cluster = Cluster::start_steady();
     let status = cluster.wait_until_whole(Duration::from_secs(60));
     let leader = status.group(1).leader.expect("a leader");
     let key = cluster.key_led_by(leader).expect("it answers for something");
