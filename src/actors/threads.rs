@@ -6,7 +6,7 @@ use crate::actors::apply::{
 };
 use crate::actors::bulletins;
 use crate::actors::comparing;
-use crate::actors::group::event::{Applied, Call, Event, ReplyTo};
+use crate::actors::group::event::{Applied, Call, ConfirmedRead, Event, ReplyTo};
 use crate::actors::group::message::GroupMessage;
 use crate::actors::metrics::{ApplyMetrics, LogMetrics};
 use crate::actors::migrator;
@@ -404,6 +404,13 @@ impl ApplySink for NodeSink {
     fn called(&mut self, group: GroupId, calls: Vec<Call>) {
         if let Some(replica) = self.shared.replica(group) {
             replica.addr.do_send(Event::Called(calls).into());
+        }
+    }
+
+    fn overdue(&mut self, group: GroupId, reads: Vec<ConfirmedRead>) {
+        match self.shared.replica(group) {
+            Some(replica) => replica.addr.do_send(Event::Overdue(reads).into()),
+            None => self.answers(reads.iter().map(ConfirmedRead::not_read).collect()),
         }
     }
 

@@ -4,6 +4,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
+use crate::gate;
 use crate::nodes::NODES;
 use crate::reply::Reply;
 
@@ -91,4 +92,19 @@ fn an_expired_key_does_not_come_back_with_a_new_leader() {
         }
     }
     assert_eq!(client.command(&["TTL", &key]), Reply::Integer(-2));
+}
+
+#[test]
+fn reads_cost_no_commits_while_other_keys_expire() {
+    let cluster = Cluster::start_plain(gate::half().steady());
+    let mut client = cluster.client(2);
+    let one_each_millisecond = "for n = 1, 10000 do redis.call('set', n, 1, 'px', n) end";
+    assert_eq!(client.command(&["EVAL", one_each_millisecond, "0"]), Reply::Nil);
+    let (begun, before) = (Instant::now(), cluster.status().group(1).commit());
+    while begun.elapsed() < Duration::from_secs(2) {
+        assert_eq!(client.line("GET other"), Reply::Nil);
+    }
+    let commits = cluster.status().group(1).commit() - before;
+    // The leader's own pace is one in 40 ms.
+    assert!(u128::from(commits) < begun.elapsed().as_millis() / 25, "{commits} commits");
 }

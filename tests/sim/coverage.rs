@@ -98,6 +98,7 @@ kinds! {
     Reads = "reads answered",
     LeaseReads = "units read by lease",
     WitnessedReads = "units read on the word of a witness",
+    OverdueReads = "units read again behind the expiry of their key",
     BehindWorkers = "commands right behind a push of which a worker was told",
     HandOffs = "moves handed off",
     Acceptances = "moves accepted",

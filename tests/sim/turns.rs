@@ -113,6 +113,7 @@ impl World {
         }
         self.coverage.add(Kind::LeaseReads, out.leased);
         self.coverage.add(Kind::WitnessedReads, out.witnessed);
+        self.coverage.add(Kind::OverdueReads, out.overdue);
         for (token, result) in &out.changes {
             self.prospects.proposed(*token, result);
         }

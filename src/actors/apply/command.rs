@@ -1,7 +1,7 @@
 //! What the apply thread is asked, and what it tells.
 
 use super::publication::Publication;
-use crate::actors::group::event::{Applied, ApplyItem, Call, ReplyTo};
+use crate::actors::group::event::{Applied, ApplyItem, Call, ConfirmedRead, ReplyTo};
 use crate::actors::snapshots::View;
 use crate::ids::{Bucket, Epoch, Generation, GroupId, Index};
 use crate::kv::migration::Moves;
@@ -249,6 +249,8 @@ pub trait ApplySink: Send {
     ///
     /// [`Event::Called`]: crate::actors::group::event::Event::Called
     fn called(&mut self, group: GroupId, calls: Vec<Call>);
+    /// Hands reads back to their group: see [`ConfirmedRead::unless_due`].
+    fn overdue(&mut self, group: GroupId, reads: Vec<ConfirmedRead>);
     /// Entries of a group are applied.
     fn applied(&mut self, group: GroupId, applied: Applied, stats: Stats);
     /// What a data group owns, or what moves, has changed. Told again if it is not taken.

@@ -156,6 +156,12 @@ impl Machine {
         }
     }
 
+    /// Whether a key of this read may expire by then.
+    pub(super) fn is_any_due(&self, rows: &impl Rows, work: &Work, then: UnixMillis) -> bool {
+        let (Self::Keys(machine), Work::Keys(asks)) = (self, work) else { return false };
+        machine.is_any_due(rows, asks.iter().map(|ask| &ask.command), then)
+    }
+
     /// These are read next. A unit of several commands looks ahead by itself.
     pub(super) fn foresee<'a>(
         &self,

@@ -1,5 +1,6 @@
 //! The applier on a store whose reads can be made to fail and whose writes can be held back.
 
+mod expiry;
 mod publishing;
 mod turns;
 mod waits;
@@ -29,6 +30,7 @@ const LIFE: Generation = Generation(1);
 struct Heard {
     clock: MonoMillis,
     answers: Vec<(ReplyTo, Answer)>,
+    overdue: Vec<u64>,
     applied: Vec<(GroupId, Index)>,
     failed: Vec<(GroupId, Failure)>,
     commands: VecDeque<Command>,
@@ -52,6 +54,10 @@ impl ApplySink for Ear {
     }
 
     fn called(&mut self, _: GroupId, _: Vec<Call>) {}
+
+    fn overdue(&mut self, _: GroupId, reads: Vec<ConfirmedRead>) {
+        self.0.lock().unwrap().overdue.extend(reads.iter().map(|read| read.unit.0));
+    }
 
     fn applied(&mut self, group: GroupId, applied: Applied, _: Stats) {
         self.0.lock().unwrap().applied.push((group, applied.index));
@@ -163,7 +169,7 @@ fn entry(index: u64, commands: &[Keys]) -> (Entry, Vec<Route>) {
 fn read(unit: u64, key: &str) -> ConfirmedRead {
     let command = Keys::Get { key: Bytes::copy_from_slice(key.as_bytes()) };
     let work = Work::Keys(vec![Ask { command, session: None }]);
-    ConfirmedRead { to: ReplyTo::Worker(0), unit: UnitId(unit), work }
+    ConfirmedRead::new(ReplyTo::Worker(0), UnitId(unit), work)
 }
 
 fn not_done() -> Outcome {

@@ -180,6 +180,9 @@ impl GroupActor {
             Event::Witnessed(from, _, units) => {
                 self.refuse(Event::Units(ReplyTo::Node(from), units));
             }
+            Event::Overdue(reads) => {
+                self.seed.shared.deliver_all(reads.iter().map(|read| read.not_read()).collect());
+            }
             Event::Peer(_, messages) => self.overhear(&messages),
             _ => {}
         }

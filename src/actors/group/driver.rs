@@ -85,6 +85,8 @@ pub struct Driver {
     tidying: Tidying,
     /// The last entry of the leaders before this one.
     inherited: Index,
+    /// When the last entry with a time was proposed: each expires what is due.
+    stamped_at: Option<MonoMillis>,
     /// The entry that will expire what is due, and when it was proposed.
     due_entry: Option<(Index, MonoMillis)>,
     /// Questions of peers that wait for it, each with its index from the end of their turn on.
@@ -173,6 +175,7 @@ impl Driver {
             is_sweep_cut: false,
             tidying: Tidying::new(applied.has_litter),
             inherited: Index(0),
+            stamped_at: None,
             due_entry: None,
             questions: Vec::new(),
             ahead: 0,
@@ -244,11 +247,12 @@ impl Driver {
             // The turn sees to it.
             Event::Alarm => {}
             Event::LeaseLate => self.leases_from = MonoMillis(now.mono.0 + LEASE_PAUSE_MILLIS),
-            Event::Units(from, units) => self.take(from, units, now.mono, out),
+            Event::Units(from, units) => self.take(from, units, now, out),
             Event::Witnessed(from, witness, units) => {
                 witnessed = self.witnessed(from, witness);
-                self.take(ReplyTo::Node(from), units, now.mono, out);
+                self.take(ReplyTo::Node(from), units, now, out);
             }
+            Event::Overdue(reads) => self.reads.gather_again(reads),
             Event::Called(calls) => calls.into_iter().for_each(|call| self.line.expect(call)),
             Event::Persisted(generation, number) if generation == self.generation => {
                 self.persisted(number, out);

@@ -61,6 +61,8 @@ pub enum Event {
     Measure,
     /// A lease has ended before the reads that went by it were answered.
     LeaseLate,
+    /// These reads name a key that was due when they arrived. They wait for the entry that expires it.
+    Overdue(Vec<ConfirmedRead>),
     /// Messages of one peer, and the disk by which its replica says to be known.
     Peer(Incarnation, Vec<Message>),
     /// Clients' units.
@@ -260,9 +262,17 @@ pub struct ConfirmedRead {
     pub unit: UnitId,
     /// What it asks.
     pub work: Work,
+    /// It came at this time of the group, and has not waited for the entry that expires what was due. If one of its
+    /// own keys was, it comes back as [`Event::Overdue`].
+    pub unless_due: Option<UnixMillis>,
 }
 
 impl ConfirmedRead {
+    /// One that is answered whatever is due.
+    pub(in crate::actors) fn new(to: ReplyTo, unit: UnitId, work: Work) -> Self {
+        Self { to, unit, work, unless_due: None }
+    }
+
     /// This replica cannot answer it.
     pub(in crate::actors) fn not_read(&self) -> (ReplyTo, Answer) {
         (self.to, Answer { unit: self.unit, outcome: Outcome::NotDone(Refusal::NoReplica) })

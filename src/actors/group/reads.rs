@@ -3,7 +3,7 @@
 
 use super::event::{ConfirmedRead, ReplyTo};
 use crate::ids::Index;
-use crate::net::message::{Answer, Outcome, Refusal};
+use crate::net::message::{Answer, Outcome, Refusal, Work};
 use crate::raft::{ReadContext, ReadState};
 use crate::time::MonoMillis;
 use std::collections::{BTreeMap, VecDeque};
@@ -16,10 +16,12 @@ const LATE_MILLIS: u64 = 300;
 pub(super) struct Reads {
     /// Not yet given to the core.
     gathered: Vec<ConfirmedRead>,
-    /// Given to the core, and the index below which they may not be answered whatever it says.
+    /// Given to the core, with the entry that expires what was due then.
     asked: BTreeMap<ReadContext, (Index, Vec<ConfirmedRead>)>,
     /// Confirmed at an index.
     confirmed: VecDeque<(Index, Vec<ConfirmedRead>)>,
+    /// The same for those that wait for no expiry, and so may overtake the others: reads of keys have no order.
+    ahead: VecDeque<(Index, Vec<ConfirmedRead>)>,
     /// At an observer: an entry that reads wait for, and since when.
     awaited: Option<(Index, MonoMillis)>,
     /// And the last one that came too late.
@@ -41,6 +43,20 @@ impl Reads {
         self.gathered.push(read);
     }
 
+    /// These have met a key that is due.
+    pub(super) fn gather_again(&mut self, reads: Vec<ConfirmedRead>) {
+        reads.into_iter().for_each(|read| self.gather(ConfirmedRead { unless_due: None, ..read }));
+    }
+
+    /// Whether one of those gathered has to wait for the entry that expires what is due.
+    #[must_use]
+    pub(super) fn need_expiry(&self) -> bool {
+        // A client that waits is only told when to try.
+        let answers =
+            |read: &&ConfirmedRead| !matches!(read.work, Work::Await(_) | Work::Forget(_));
+        self.gathered.iter().filter(answers).any(|read| read.unless_due.is_none())
+    }
+
     /// Whether anything waits to be given to the core.
     #[must_use]
     pub(super) fn has_gathered(&self) -> bool {
@@ -59,8 +75,8 @@ impl Reads {
         std::mem::take(&mut self.gathered)
     }
 
-    /// Names what was gathered, to be given to the core. None of it may be answered before the entry
-    /// at `least` is applied.
+    /// Names what was gathered, to be given to the core. What has to wait for an expiry is not answered
+    /// before the entry at `least` is applied.
     pub(super) fn ask(&mut self, least: Index) -> ReadContext {
         self.last_context += 1;
         let context = ReadContext(self.last_context);
@@ -71,27 +87,35 @@ impl Reads {
     /// The core has confirmed that the replica led when the reads had arrived.
     pub(super) fn confirm(&mut self, state: ReadState) {
         if let Some((least, reads)) = self.asked.remove(&state.context) {
-            self.confirmed.push_back((state.index.max(least), reads));
+            self.line_up(reads, state.index, least);
         }
     }
 
     /// The reads of keys among those gathered need no round: how many. Clients that wait keep their order.
-    pub(super) fn confirm_keys(&mut self, index: Index) -> usize {
+    pub(super) fn confirm_keys(&mut self, index: Index, least: Index) -> usize {
         let reads = Vec::from_iter(self.gathered.extract_if(.., |read| read.work.reads_keys()));
         let count = reads.len();
-        self.confirmed.extend((count > 0).then_some((index, reads)));
+        self.line_up(reads, index, least);
         count
+    }
+
+    fn line_up(&mut self, mut reads: Vec<ConfirmedRead>, index: Index, least: Index) {
+        let ahead = Vec::from_iter(reads.extract_if(.., |read| read.unless_due.is_some()));
+        self.ahead.extend((!ahead.is_empty()).then_some((index, ahead)));
+        self.confirmed.extend((!reads.is_empty()).then_some((index.max(least), reads)));
     }
 
     /// The reads that may be answered behind the entry at `handed_over`.
     pub(super) fn take_ready(&mut self, handed_over: Index) -> Vec<ConfirmedRead> {
         let mut ready = Vec::new();
-        while self.confirmed.front().is_some_and(|first| first.0 <= handed_over) {
-            let (_, mut reads) = self.confirmed.pop_front().expect("just seen");
-            if ready.is_empty() {
-                ready = reads;
-            } else {
-                ready.append(&mut reads);
+        for line in [&mut self.confirmed, &mut self.ahead] {
+            while line.front().is_some_and(|first| first.0 <= handed_over) {
+                let (_, mut reads) = line.pop_front().expect("just seen");
+                if ready.is_empty() {
+                    ready = reads;
+                } else {
+                    ready.append(&mut reads);
+                }
             }
         }
         self.units -= ready.len();
@@ -137,6 +161,7 @@ impl Reads {
     /// Refuses all, also those that are confirmed.
     pub(super) fn abandon(&mut self, refusal: Refusal, answers: &mut Vec<(ReplyTo, Answer)>) {
         self.refuse_all(refusal, answers);
+        self.confirmed.append(&mut self.ahead);
         for (_, reads) in std::mem::take(&mut self.confirmed) {
             self.refuse(reads, refusal, answers);
         }
@@ -160,10 +185,10 @@ impl Reads {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::net::message::{UnitId, Work};
+    use crate::net::message::UnitId;
 
     fn read(unit: u64) -> ConfirmedRead {
-        ConfirmedRead { to: ReplyTo::Worker(0), unit: UnitId(unit), work: Work::Keys(Vec::new()) }
+        ConfirmedRead::new(ReplyTo::Worker(0), UnitId(unit), Work::Keys(Vec::new()))
     }
 
     #[test]

@@ -35,6 +35,8 @@ struct Bench {
     changes: Vec<Proposed>,
     /// Until when the reads handed over may be answered.
     reads: Vec<Option<MonoMillis>>,
+    /// Whether reads are of the key that is due.
+    are_due: bool,
     farewells: Vec<Leaver>,
     /// The disk by which the friend speaks.
     disk: Incarnation,
@@ -84,6 +86,7 @@ impl Bench {
             farewells: Vec::new(),
             disk: Incarnation(2),
             reads: Vec::new(),
+            are_due: true,
             applied: Index(0),
             litter: 0,
             is_slow: false,
@@ -129,10 +132,13 @@ impl Bench {
                 events.push(Event::Peer(self.disk, replies));
             }
             for item in effects.apply {
-                if let ApplyItem::Reads { until, .. } = &item {
-                    self.reads.push(*until);
-                }
-                if let ApplyItem::Entries(entries) = item {
+                if let ApplyItem::Reads { until, reads, .. } = item {
+                    if self.are_due && reads.iter().any(|read| read.unless_due.is_some()) {
+                        events.push(Event::Overdue(reads));
+                    } else {
+                        self.reads.push(until);
+                    }
+                } else if let ApplyItem::Entries(entries) = item {
                     self.applied = entries.last().unwrap().0.index;
                     self.litter = self.litter.saturating_sub(1);
                     let applied = Applied::through(LIFE, self.applied);

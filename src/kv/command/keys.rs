@@ -151,6 +151,28 @@ impl Command {
         });
     }
 
+    /// Whether this read is known to look at no other keys.
+    pub(crate) fn reads_named_keys(&self) -> bool {
+        match self {
+            Self::Get { .. }
+            | Self::GetEx { .. }
+            | Self::MGet { .. }
+            | Self::Strlen { .. }
+            | Self::GetRange { .. }
+            | Self::Exists { .. }
+            | Self::Touch { .. }
+            | Self::Type { .. }
+            | Self::Describe { .. }
+            | Self::Ttl { .. } => true,
+            // The patterns of SORT stand for keys.
+            Self::Words(words) | Self::Within { words, .. } => {
+                !matches!(words.spec().name, "sort" | "sort_ro")
+            }
+            Self::Together { commands, .. } => commands.iter().all(Self::reads_named_keys),
+            _ => false,
+        }
+    }
+
     /// Whether its client waits at them for something to take.
     pub(crate) fn waits(&self) -> bool {
         matches!(self, Self::Words(words) if words.patience().is_some())

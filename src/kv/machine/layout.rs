@@ -215,12 +215,23 @@ pub(super) fn begin_value(
     row
 }
 
-/// What TYPE answers of a data row's value.
-pub(super) fn type_name(row: &[u8]) -> &'static str {
+/// Of a data row's value that is a collection.
+fn head_of(row: &[u8]) -> Option<Head> {
     let before = deadline_of(row).map_or(0, |(_, before)| before);
     let is_collection = row.first().is_some_and(|flags| flags & IS_COLLECTION != 0);
-    let head = if is_collection { Head::read(&row[before..]) } else { None };
-    head.map_or("string", |head| head.kind.name())
+    if is_collection { Head::read(&row[before..]) } else { None }
+}
+
+/// What TYPE answers of a data row's value.
+pub(super) fn type_name(row: &[u8]) -> &'static str {
+    head_of(row).map_or("string", |head| head.kind.name())
+}
+
+/// [`Held::due`] of a data row's value, without a copy of it; `None` also if it does not count at this time.
+pub(super) fn due_of(row: &[u8], time: UnixMillis) -> Option<UnixMillis> {
+    let (deadline, _) = deadline_of(row).ok()?;
+    let due = earlier(deadline, head_of(row).and_then(|head| head.first_expiry));
+    due.filter(|_| deadline.is_none_or(|deadline| deadline > time))
 }
 
 /// Reads the deadline of a data row's value, and how many bytes it and the flags take.

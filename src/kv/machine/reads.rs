@@ -3,14 +3,37 @@
 use super::budget::Budget;
 use super::fault::{Answer, Fault};
 use super::foresight::FORESEEN_COMMANDS;
+use super::layout::due_of;
 use super::lots::Lots;
 use super::state::Machine;
 use crate::kv::command::Command;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::rows::Rows;
 use crate::time::UnixMillis;
+use bytes::Bytes;
 
 impl Machine {
+    /// Whether a key that the commands name, or one of its fields, may expire between replicated time and then.
+    pub(crate) fn is_any_due<'a>(
+        &self,
+        rows: &impl Rows,
+        mut commands: impl ExactSizeIterator<Item = &'a Command> + Clone,
+        then: UnixMillis,
+    ) -> bool {
+        let mut is_due = |key: &Bytes| {
+            let Ok((_, _, row)) = self.row_of(key) else { return false };
+            let due = rows.look(&row, |value| due_of(&value, self.meta.time));
+            due.flatten().is_some_and(|due| due <= then)
+        };
+        while then > self.meta.time && commands.len() > 0 {
+            self.foresee(rows, commands.clone().take(FORESEEN_COMMANDS));
+            if commands.by_ref().take(FORESEEN_COMMANDS).any(|it| it.any_key(&mut is_due)) {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Answers a command that is no write. `now` is the time by which the rest of a key's life is told;
     /// whether a key is there is judged by replicated time alone.
     #[must_use]

@@ -173,6 +173,12 @@ impl Work {
         matches!(self, Self::Keys(_)) && self.is_read()
     }
 
+    /// Whether this read looks at no keys but those that it names.
+    #[must_use]
+    pub(crate) fn reads_named_keys(&self) -> bool {
+        matches!(self, Self::Keys(asks) if asks.iter().all(|ask| ask.command.reads_named_keys()))
+    }
+
     /// Whether nothing in it changes state, so that it need not go through the log.
     #[must_use]
     pub fn is_read(&self) -> bool {

@@ -289,6 +289,9 @@ impl Process {
             let known = driver.status().peers.iter().map(|peer| peer.matched).min();
             *index = known.map_or(*index, |known| known.min(*index)).min(floors[&group]);
         }
+        if let Event::Overdue(reads) = &event {
+            out.overdue += reads.len() as u64;
+        }
         let is_tick = matches!(event, Event::Tick);
         let mut effects = Effects::default();
         driver.handle(event, now, &mut effects);

@@ -3,7 +3,7 @@
 
 use super::incoming::Arrival;
 use eraft::actors::apply::{ApplySink, Failure, Holdings, Stats};
-use eraft::actors::group::event::{Applied, Call, Event, ReplyTo};
+use eraft::actors::group::event::{Applied, Call, ConfirmedRead, Event, ReplyTo};
 use eraft::actors::snapshots::View;
 use eraft::ids::{Generation, GroupId, Index};
 use eraft::net::message::Answer;
@@ -84,6 +84,10 @@ impl ApplySink for Sink {
 
     fn called(&mut self, group: GroupId, calls: Vec<Call>) {
         self.with(|told| told.events.push((group, Event::Called(calls))));
+    }
+
+    fn overdue(&mut self, group: GroupId, reads: Vec<ConfirmedRead>) {
+        self.with(|told| told.events.push((group, Event::Overdue(reads))));
     }
 
     fn applied(&mut self, group: GroupId, applied: Applied, _: Stats) {

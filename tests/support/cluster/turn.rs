@@ -61,6 +61,8 @@ pub(crate) struct Output {
     pub(crate) leased: u64,
     /// And on a witness.
     pub(crate) witnessed: u64,
+    /// And that have met a key that was due.
+    pub(crate) overdue: u64,
     /// Who owns something else now, or moves something else.
     pub(crate) holdings: Vec<GroupId>,
     /// What became of changes of the membership that were asked for.
@@ -88,6 +90,7 @@ impl Output {
         self.installed.append(&mut other.installed);
         self.leased += other.leased;
         self.witnessed += other.witnessed;
+        self.overdue += other.overdue;
         self.holdings.append(&mut other.holdings);
         self.changes.append(&mut other.changes);
         self.farewells.append(&mut other.farewells);

@@ -27,7 +27,7 @@ impl<S: ApplySink> Applier<S> {
         let hosted = &self.groups[&group];
         let (generation, mut machine) = (hosted.generation, hosted.machine.as_ref());
         let mut failed = None;
-        let (mut waits, mut pieces) = (Vec::new(), Vec::new());
+        let (mut waits, mut pieces, mut overdue) = (Vec::new(), Vec::new(), Vec::new());
         let (mut reads, mut answered) = (reads.into_iter(), 0);
         while let Some(read) = reads.next() {
             let Some(whole) = machine else {
@@ -55,13 +55,20 @@ impl<S: ApplySink> Applier<S> {
                     let next = [&read].into_iter().chain(reads.as_slice()).take(FORESEEN_COMMANDS);
                     whole.foresee(&self.overlay, next.map(|read| &read.work));
                 }
-                whole.read(&self.overlay, &read.work, now)
+                let may_go = |then| !whole.is_any_due(&self.overlay, &read.work, then);
+                read.unless_due
+                    .is_none_or(may_go)
+                    .then(|| whole.read(&self.overlay, &read.work, now))
             });
             answered += 1;
             let trouble = match (self.overlay.take_error(), replies) {
                 (Some(error), _) => error.to_string(),
                 (None, Err(panicked)) => panicked.0,
-                (None, Ok(replies)) => {
+                (None, Ok(None)) => {
+                    overdue.push(read);
+                    continue;
+                }
+                (None, Ok(Some(replies))) => {
                     self.commands += replies.len() as u64;
                     let outcome = Outcome::Done(replies);
                     self.answers.push((read.to, Answer { unit: read.unit, outcome }));
@@ -72,6 +79,9 @@ impl<S: ApplySink> Applier<S> {
             self.answers.push(read.not_read());
             failed = Some(trouble);
             machine = None;
+        }
+        if !overdue.is_empty() {
+            self.sink.overdue(group, overdue);
         }
         waits.into_iter().for_each(|read| self.wait(group, read));
         let has_ended = until.is_some_and(|until| self.sink.clock() >= until);

@@ -26,7 +26,7 @@ impl Bench {
     }
 
     fn hand_over(&mut self, unit: UnitId, work: Work) {
-        let reads = vec![ConfirmedRead { to: ReplyTo::Worker(0), unit, work }];
+        let reads = vec![ConfirmedRead::new(ReplyTo::Worker(0), unit, work)];
         self.work(ONE, vec![ApplyItem::Reads { reads, clock: UnixMillis(1), until: None }]);
     }
 

@@ -2,6 +2,9 @@
 //!
 //! A read that comes after a key's deadline is answered behind such an entry, here and at observers. It shares one
 //! that is not committed yet, so it may go by a time that is as old as a commit takes.
+//!
+//! In a cache some key is due all the time. So at the leader a read that names its keys goes ahead, and comes back
+//! from the apply thread if one of them is due.
 
 use super::Driver;
 use crate::actors::group::event::{Effects, Now};
@@ -9,12 +12,14 @@ use crate::actors::group::payload::PayloadKind;
 use crate::controls::{Control, active};
 use crate::ids::Index;
 use crate::raft::{Message, MessageBody, Role};
-use crate::time::MonoMillis;
+use crate::time::{MonoMillis, UnixMillis};
 
 /// A group that sleeps looks at least this often whether a key is due, if it has any that expire.
 const ALARM_MILLIS_MAX: u64 = 60_000;
 /// For so long the time in that entry is good enough for reads, milliseconds.
 const STAMP_FRESH_MILLIS: u64 = 2;
+/// If nobody waits for it, it follows another entry after so many milliseconds: it is a sync on every replica.
+const PAUSE_MILLIS: u64 = 40;
 /// So many questions of peers wait for it at most.
 const QUESTIONS_MAX: usize = 1024;
 
@@ -22,11 +27,12 @@ impl Driver {
     /// A key whose time has come is expired by an entry, so that it never comes back. What is left of removed
     /// collections goes likewise.
     pub(super) fn expire_due(&mut self, now: Now) {
-        let is_read = self.reads.has_gathered() || self.questions.iter().any(|it| it.1.is_none());
+        let is_read = self.reads.need_expiry() || self.questions.iter().any(|it| it.1.is_none());
         if is_read && self.is_overdue(now) && self.is_due_entry_stale(now.mono) {
             self.due_entry = None;
         }
-        let due = self.next_due;
+        let has_paused = self.stamped_at.is_none_or(|at| now.mono.since(at) >= PAUSE_MILLIS);
+        let due = self.next_due.filter(|_| is_read || self.is_sweep_cut || has_paused);
         let tidies = self.tidying.is_due(now.mono, self.disk.is_low());
         let is_needed = tidies || is_read && self.is_unsure();
         let wants_entry = |time| is_needed || due.is_some_and(|due| time >= due);
@@ -41,6 +47,7 @@ impl Driver {
         let Some(time) = stamped.filter(|time| wants_entry(*time)) else { return };
         if let Ok((index, _)) = self.raft.propose(self.kind.tick(time, self.level)) {
             self.due_entry = Some((index, now.mono));
+            self.stamped_at = Some(now.mono);
             self.tidying.proposed(now.mono);
         }
     }
@@ -67,9 +74,14 @@ impl Driver {
         Some(MonoMillis(now.mono.0.saturating_add(wait.clamp(1, ALARM_MILLIS_MAX))))
     }
 
+    /// The group's time, if a key is known to be due by then.
+    pub(super) fn overdue_at(&self, now: Now) -> Option<UnixMillis> {
+        let due = self.next_due?;
+        self.time(now).filter(|time| *time >= due)
+    }
+
     fn is_overdue(&self, now: Now) -> bool {
-        self.is_unsure()
-            || self.next_due.is_some_and(|due| self.time(now).is_some_and(|time| time >= due))
+        self.is_unsure() || self.overdue_at(now).is_some()
     }
 
     /// Whether a key may be due of which nothing is known here: its entry is of an earlier leader, perhaps from

@@ -40,20 +40,15 @@ impl Driver {
         self.disk.max(self.neighbours.fullness(&self.raft))
     }
 
-    pub(super) fn take(
-        &mut self,
-        from: ReplyTo,
-        units: Vec<Unit>,
-        now: MonoMillis,
-        out: &mut Effects,
-    ) {
+    pub(super) fn take(&mut self, from: ReplyTo, units: Vec<Unit>, now: Now, out: &mut Effects) {
         let room = limits::GROUP_REQUESTS_MAX.saturating_sub(self.units_under_way());
         let fullness = self.fullness();
         let tells_scripts = self.level >= NO_ROOM_LEVEL && fullness < Fullness::Scant;
+        let overdue_at = self.overdue_at(now).filter(|_| self.lead.role == Role::Leader);
         for (position, mut unit) in units.into_iter().enumerate() {
             // Its view was confirmed with the first piece: no lead and no quorum are needed.
             if unit.work.goes_on() && speaks(self.kind, &unit.work) {
-                let reads = vec![ConfirmedRead { to: from, unit: unit.id, work: unit.work }];
+                let reads = vec![ConfirmedRead::new(from, unit.id, unit.work)];
                 let clock = UnixMillis::default();
                 out.apply.push(ApplyItem::Reads { reads, clock, until: None });
                 continue;
@@ -80,9 +75,15 @@ impl Driver {
                 refuse(from, &unit, refusal, out);
             } else if unit.work.is_read() {
                 if let Work::Hold(hold) = &mut unit.work {
-                    self.hold(hold, now);
+                    self.hold(hold, now.mono);
                 }
-                self.reads.gather(ConfirmedRead { to: from, unit: unit.id, work: unit.work });
+                let unless_due = overdue_at.filter(|_| unit.work.reads_named_keys());
+                self.reads.gather(ConfirmedRead {
+                    to: from,
+                    unit: unit.id,
+                    work: unit.work,
+                    unless_due,
+                });
             } else if !unit.work.is_known(self.level) {
                 // Its node has heard of an upgrade before this one. A replica would stop at it, or do half of it.
                 refuse(from, &unit, Refusal::Busy, out);
@@ -184,6 +185,7 @@ impl Driver {
             match self.raft.propose(payload.finish()) {
                 Ok((index, term)) => {
                     self.proposals.push(index, term, routes);
+                    self.stamped_at = Some(now.mono);
                     self.tidying.went_along(now.mono);
                 }
                 Err(error) => {
@@ -247,13 +249,12 @@ impl Driver {
             return;
         }
         self.look_ahead(now, out);
-        // Keys that are due count as expired: the read waits for the entry that says so.
-        let least = self.least_for_reads(now);
+        let least = if self.reads.need_expiry() { self.least_for_reads(now) } else { Index(0) };
         if self.read_by_lease(now, least, out) {
             return;
         }
         if let Some(index) = witnessed {
-            out.witnessed += self.reads.confirm_keys(index.max(least)) as u64;
+            out.witnessed += self.reads.confirm_keys(index, least) as u64;
             if !self.reads.has_gathered() {
                 return;
             }

@@ -4,6 +4,7 @@ use super::{Bench, FRIEND, GROUP, ME, get, set};
 use crate::actors::group::event::Event;
 use crate::actors::liveness::{Health, PeerHealth};
 use crate::ids::{Era, Incarnation, Index, NodeId, Term};
+use crate::kv::{Command, Words};
 use crate::net::message::{Ask, Unit, UnitId, Witness, Work};
 use crate::raft::{self, Membership, Message, MessageBody, Role};
 use std::sync::Arc;
@@ -156,6 +157,42 @@ fn a_witnessed_read_waits_for_the_entry_that_expires_what_is_due() {
     bench.friend = true;
     (0..8).for_each(|_| bench.handle(Event::Tick));
     assert_eq!(bench.reads.len(), 1);
+}
+
+#[test]
+fn a_read_waits_for_the_expiry_of_other_keys_only_if_it_may_look_at_them() {
+    let words = |line| Command::Words(Words::of_line(line));
+    let together = |command| Command::Together { watched: Vec::new(), commands: vec![command] };
+    for (command, waits) in [
+        (get(), false),
+        (together(words("HGETALL k")), false),
+        (Command::DbSize, true),
+        (together(words("SORT_RO k BY weight:*")), true),
+    ] {
+        let mut bench = Bench { friend: false, are_due: false, ..Bench::new() };
+        bench.let_a_key_come_due();
+        let work = Work::Keys(vec![Ask { command: command.clone(), session: None }]);
+        bench.witness([work.clone()]);
+        assert_eq!(bench.reads.is_empty(), waits, "{command:?}");
+        bench.reads.clear();
+        bench.witness([work, read()]);
+        assert_eq!(bench.reads.len(), 1, "behind {command:?}");
+    }
+}
+
+#[test]
+fn keys_that_nobody_reads_expire_in_few_entries() {
+    let entries = |are_due| {
+        let mut bench = Bench { are_due, ..Bench::new() };
+        let before = bench.applied;
+        for unit in 0..10 {
+            bench.let_a_key_come_due();
+            bench.send(unit, get());
+        }
+        assert_eq!(bench.reads.len(), 10);
+        bench.applied.0 - before.0
+    };
+    assert_eq!([true, false].map(entries), [10, 5]);
 }
 
 #[test]
