@@ -220,7 +220,7 @@ pub struct Applied {
     pub index: Index,
     /// Replicated time there.
     pub time: UnixMillis,
-    /// When the next key expires.
+    /// No key expires before this; `None` if none ever does.
     pub next_due: Option<UnixMillis>,
     /// Parts of removed collections are still there: entries remove them.
     pub has_litter: bool,

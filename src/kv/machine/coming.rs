@@ -249,7 +249,7 @@ impl Machine {
         let row = self.layout.data(bucket, epoch, key_hash(&self.meta.hash_key, key), key);
         let before = if fresh { None } else { rows.look(&row, Held::read).transpose()? };
         if let Some(deadline) = before.as_ref().and_then(Held::due) {
-            rows.delete(self.layout.due(deadline, &row));
+            self.delete_due(rows, deadline, &row);
         }
         let bytes = |held: &Held| Ok(key.len() as u64 + held.bytes()?);
         let counted = before.as_ref().map(bytes).transpose()?;

@@ -7,6 +7,7 @@ use super::fault::DamagedRow;
 use super::layout::{Layout, due_deadline, earlier};
 use crate::rows::Rows;
 use crate::time::UnixMillis;
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 /// So far ahead the next deadline is looked for at first, milliseconds, and then each time so many times as far.
@@ -15,6 +16,11 @@ const AHEAD_MILLIS: u64 = 64;
 const AHEAD_TIMES: u64 = 16;
 /// Gaps that are remembered: the longest ones.
 const GAPS_MAX: usize = 8;
+/// One of so many due rows that are deleted before their time is a stop. A prime, so that periodic writes do not
+/// always pick the same key.
+const DELETED_PER_STOP: u64 = 8_191;
+/// Of more stops every other one is forgotten: the store drops old rows too.
+const STOPS_MAX: usize = 4_096;
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
@@ -27,6 +33,10 @@ pub(super) struct Due {
     swept: Vec<u8>,
     /// Deadlines that no due row has, in order.
     gaps: Vec<Range<u64>>,
+    /// Deadlines beyond which nobody looks until they have come. Keys that are prolonged all the time leave nothing
+    /// but deleted rows for a whole time to live, which would else be passed at once.
+    stops: BTreeSet<u64>,
+    deleted: u64,
 }
 
 impl Due {
@@ -48,6 +58,17 @@ impl Due {
         }
     }
 
+    /// One of this deadline is deleted, since its key has another now, or none.
+    pub(super) fn delete(&mut self, deadline: UnixMillis) {
+        self.deleted += 1;
+        if self.deleted.is_multiple_of(DELETED_PER_STOP) {
+            self.stops.insert(deadline.0);
+            if self.stops.len() > STOPS_MAX {
+                self.stops = self.stops.iter().step_by(2).copied().collect();
+            }
+        }
+    }
+
     /// The first due rows up to this time, so many at most. Who asks removes them.
     pub(super) fn take(
         &mut self,
@@ -60,8 +81,12 @@ impl Due {
         let (mut due, mut next) = (Vec::new(), None);
         let mut from = layout.all_due().max(std::mem::take(&mut self.swept));
         let (mut at, mut ahead) = (later, AHEAD_MILLIS);
-        while next.is_none() && at < u64::MAX {
-            let far = at.saturating_add(ahead);
+        while self.stops.first().is_some_and(|stop| *stop <= later) {
+            self.stops.pop_first();
+        }
+        let stop = self.stops.first().copied().unwrap_or(u64::MAX);
+        while next.is_none() && at < stop {
+            let far = at.saturating_add(ahead).min(stop);
             let gap = self.gaps.iter().find(|gap| gap.end > at).filter(|gap| gap.start <= far);
             let to = layout.due_from(gap.map_or(far, |gap| gap.start.max(at)));
             rows.range(&from, &to, &mut |row, _| {
@@ -76,7 +101,8 @@ impl Due {
                 gap.map_or((far, ahead.saturating_mul(AHEAD_TIMES)), |gap| (gap.end, ahead));
             from = layout.due_from(at);
         }
-        self.next = next.as_deref().map(due_deadline).transpose()?;
+        let unseen = (at < u64::MAX).then_some(UnixMillis(at));
+        self.next = next.as_deref().map(due_deadline).transpose()?.or(unseen);
         self.swept = next.unwrap_or(from).min(layout.due_from(later));
         let end = self.next.map_or(u64::MAX, |next| next.0);
         if end > later {

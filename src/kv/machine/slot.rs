@@ -321,7 +321,7 @@ impl Machine {
             return;
         }
         if let Some(deadline) = before {
-            rows.delete(self.layout.due(deadline, &slot.row));
+            self.delete_due(rows, deadline, &slot.row);
         }
         if let Some(deadline) = after {
             self.put_due(rows, deadline, &slot.row);
@@ -334,6 +334,12 @@ impl Machine {
         self.due.put(due, &row);
         self.due.earned += 1;
         rows.put(row, Bytes::new());
+    }
+
+    /// Takes that back.
+    pub(super) fn delete_due(&mut self, rows: &mut impl Rows, due: UnixMillis, data_row: &[u8]) {
+        self.due.delete(due);
+        rows.delete(self.layout.due(due, data_row));
     }
 
     /// A data row is written or removed: what it counted before and what it counts now, in bytes. Every

@@ -250,7 +250,7 @@ impl Machine {
         self.meta.time
     }
 
-    /// When a key must be removed next, or somewhat earlier, never later. The leader then moves time on
+    /// When a key must be removed next, or earlier, never later. The leader then moves time on
     /// by an entry.
     #[must_use]
     pub fn next_due(&self) -> Option<UnixMillis> {

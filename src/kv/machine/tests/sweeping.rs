@@ -148,6 +148,20 @@ fn a_key_that_expires_does_not_pay_for_deadlines_that_were_prolonged() {
 }
 
 #[test]
+fn no_entry_passes_all_deadlines_that_were_prolonged() {
+    const LIFE: u64 = 1_000;
+    let mut rows = Heavy::default();
+    let mut machine = Machine::create(GROUP, GENERATION, &mut rows, &genesis(0..BUCKETS));
+    let sets = Vec::from_iter((0..100).map(|key| set_for(&key.to_string(), "v", LIFE as i64)));
+    for millis in 0..3 * LIFE {
+        apply_at(&mut machine, &mut rows, millis, if millis < 3 * LIFE / 2 { &sets } else { &[] });
+        let passed = rows.passed.take();
+        assert!(passed < 20_000, "{passed} rows were passed over at {millis}");
+    }
+    assert_eq!((machine.stats().keys, machine.next_due()), (0, None));
+}
+
+#[test]
 fn keys_with_one_deadline_are_passed_over_once() {
     const KEYS: usize = 5_000;
     let mut rows = Heavy::default();
@@ -167,6 +181,8 @@ fn what_is_remembered_of_due_rows_hides_none() {
     for seed in 0..200 {
         let (mut dice, mut rows, mut time) = (Dice::new(seed), Heavy::default(), START);
         let (mut due, mut living) = (Due::default(), BTreeSet::<Vec<u8>>::new());
+        // With every other seed a row stands for so many that there are stops.
+        let deletions = seed % 2 * 4_000;
         for _ in 0..500 {
             let reach = 1 << dice.below(24);
             match dice.below(4) {
@@ -181,6 +197,8 @@ fn what_is_remembered_of_due_rows_hides_none() {
                 2 => {
                     let at = dice.below(living.len() as u64 + 1) as usize;
                     if let Some(row) = living.iter().nth(at).cloned() {
+                        let deadline = due_deadline(&row).unwrap();
+                        (0..deletions).for_each(|_| due.delete(deadline));
                         living.remove(&row);
                         rows.delete(row);
                     }
@@ -198,11 +216,10 @@ fn what_is_remembered_of_due_rows_hides_none() {
                         living.remove(&row);
                         rows.delete(row);
                     }
-                    assert_eq!(
-                        due.next,
-                        living.first().map(|row| due_deadline(row).unwrap()),
-                        "{seed}"
-                    );
+                    let first = living.first().map(|row| due_deadline(row).unwrap());
+                    let is_stop = |at: UnixMillis| at.0 > time && first.is_none_or(|it| at < it);
+                    let has_stopped = deletions > 0 && due.next.is_some_and(is_stop);
+                    assert!(due.next == first || has_stopped, "{seed}");
                 }
             }
         }
