@@ -21,6 +21,7 @@ mod save;
 mod scheduling;
 mod settings;
 mod signals;
+mod sink;
 mod start;
 mod stop;
 mod storage;

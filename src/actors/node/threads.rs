@@ -1,9 +1,10 @@
 //! The threads that work beside the actors, and may wait for the disk: log, apply, state.
 
+use super::sink::NodeSink;
 use super::storage::Storage;
 use crate::actors::apply::{Applier, ApplyCommand, ApplyInboxes, ApplyThread, Live};
 use crate::actors::shared::Shared;
-use crate::actors::threads::{LogHandle, NodeLogEvents, NodeSink, NodeStateEvents};
+use crate::actors::threads::{LogHandle, NodeLogEvents, NodeStateEvents};
 use crate::rows::RowGeneration;
 use crate::shard::Table;
 use crate::store::disk::RealDisk;
