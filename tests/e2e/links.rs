@@ -5,7 +5,7 @@ use std::fs;
 use std::io;
 use std::net::{SocketAddr, TcpStream, UdpSocket};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -33,13 +33,23 @@ const WHOLE: Duration = Duration::from_secs(20);
 struct Link {
     broken: Arc<AtomicBool>,
     over: Arc<AtomicBool>,
+    sizes: Arc<Sizes>,
+}
+
+/// Of the datagrams towards the node, bytes.
+struct Sizes {
+    /// Larger ones are lost without a word.
+    carried: AtomicUsize,
+    /// All that came in those of more than Ethernet carries, lost or not.
+    jumbo: AtomicUsize,
 }
 
 impl Link {
     /// To the node on this port. While it is broken, nothing is heard of the one on the other port.
     /// Each byte towards it takes so long.
     fn start(port: u16, other: u16, per_byte: Duration) -> Link {
-        let link = Link { broken: Arc::default(), over: Arc::default() };
+        let sizes = Arc::new(Sizes { carried: usize::MAX.into(), jumbo: 0.into() });
+        let link = Link { broken: Arc::default(), over: Arc::default(), sizes: sizes.clone() };
         let socket = Arc::new(UdpSocket::bind((STAND_IN, port)).expect("a free port"));
         socket.set_read_timeout(Some(LOOK)).expect("a time-out can be set");
         let (broken, over) = (link.broken.clone(), link.over.clone());
@@ -48,6 +58,10 @@ impl Link {
             let mut bytes = [0; 65_536];
             while !over.load(Relaxed) {
                 let Ok((length, from)) = socket.recv_from(&mut bytes) else { continue };
+                sizes.jumbo.fetch_add(if length > 1_500 { length } else { 0 }, Relaxed);
+                if length > sizes.carried.load(Relaxed) {
+                    continue;
+                }
                 let way = known.entry(from).or_insert_with(|| {
                     let way = Arc::new(connected(port).expect("a socket"));
                     let broken = broken.clone();
@@ -300,6 +314,22 @@ fn large_replies_are_waited_for_while_they_cross_a_thin_link() {
             });
         }
     });
+}
+
+#[test]
+fn packets_grow_with_what_a_link_carries_and_shrink_with_it() {
+    let (link, cluster) = with_thin_link(Duration::ZERO);
+    // It fits the link's socket: after losses quinn sends small packets for a minute.
+    let (mut client, value) = (cluster.client(2), "v".repeat(80_000));
+    assert!(client.command(&["SET", "k", &value]).is_ok());
+    let mut jumbo_of_a_read = || {
+        link.sizes.jumbo.store(0, Relaxed);
+        assert!(client.line("GET k").text() == value);
+        link.sizes.jumbo.load(Relaxed)
+    };
+    eventually("packets have grown", || (0..10).all(|_| jumbo_of_a_read() > value.len() / 2));
+    link.sizes.carried.store(1_200, Relaxed);
+    eventually("they have shrunk", || jumbo_of_a_read() == 0);
 }
 
 #[test]

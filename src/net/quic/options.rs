@@ -5,7 +5,9 @@
 //! raft lane always finds room.
 
 use super::bypass;
-use quinn::{AckFrequencyConfig, Connection, IdleTimeout, TransportConfig, VarInt};
+use quinn::{
+    AckFrequencyConfig, Connection, IdleTimeout, MtuDiscoveryConfig, TransportConfig, VarInt,
+};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -45,6 +47,11 @@ pub(super) const KNOCK: Duration = Duration::from_secs(2);
 const ACK_PACKETS: u32 = 20;
 /// See [`ACK_PACKETS`].
 const ACK_DELAY: Duration = Duration::from_millis(5);
+
+/// Packets grow to so many bytes where probes show that the path carries them (RFC 8899), as with jumbo frames: much
+/// of QUIC's cost is per packet. quinn 0.11 hands the kernel ten at a time (`MAX_TRANSMIT_SEGMENTS`), and together
+/// they have to fit one UDP datagram of 65,507 bytes.
+pub(super) const PACKET_BYTES_MAX: u16 = 6_500;
 
 /// How an endpoint behaves. `Default` is meant for a LAN.
 #[derive(Clone, Copy, Debug)]
@@ -105,8 +112,11 @@ impl Options {
         let mut acks = AckFrequencyConfig::default();
         acks.ack_eliciting_threshold(VarInt::from_u32(ACK_PACKETS)).max_ack_delay(Some(ACK_DELAY));
         let window = if allows == Allows::Hello { STRANGER_WINDOW } else { self.connection_window };
+        let mut probes = MtuDiscoveryConfig::default();
+        probes.upper_bound(PACKET_BYTES_MAX);
         let mut config = TransportConfig::default();
         config
+            .mtu_discovery_config(Some(probes))
             .ack_frequency_config(Some(acks))
             .max_concurrent_uni_streams(VarInt::from_u32(uni))
             .max_concurrent_bidi_streams(VarInt::from_u32(bidi))

@@ -6,6 +6,7 @@
 //! process's key. So both come from a secret that the node keeps on disk. Without it a peer would notice
 //! after the idle time-out only.
 
+use super::options::PACKET_BYTES_MAX;
 use quinn::EndpointConfig;
 use quinn_proto::HashedConnectionIdGenerator;
 use quinn_proto::crypto::{CryptoError, HmacKey};
@@ -42,6 +43,7 @@ impl NodeSecret {
         let ids = self.derive(b"eraft connection ids");
         let ids = u64::from_le_bytes(ids[..8].try_into().expect("eight of 32 bytes"));
         let mut config = EndpointConfig::new(Arc::new(reset));
+        config.max_udp_payload_size(PACKET_BYTES_MAX).expect("QUIC allows for 65,527");
         config.cid_generator(move || Box::new(HashedConnectionIdGenerator::from_key(ids)));
         config
     }
