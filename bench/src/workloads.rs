@@ -25,6 +25,7 @@ const OF_APPLICATIONS: &[(&str, &[&str])] = &[
         &["MGET key:# key:# key:# key:# key:# key:# key:# key:# key:# key:# \
                      key:# key:# key:# key:# key:# key:# key:# key:# key:# key:#"],
     ),
+    ("session", &["SET session:# $ EX 3600"]),
     ("incr", &["INCR counter:#"]),
     ("hset", &["HSET hash field:# $"]),
     ("queue", &["LPUSH list $", "RPOP list"]),
