@@ -9,6 +9,7 @@ use crate::talk::{next, says, until};
 use eraft::kv::spec::{Found, MISSING};
 use eraft::rdb::{DumpFile, Record};
 use std::collections::BTreeSet;
+use std::time::Instant;
 
 /// What `COMMAND LIST` of Redis 7.2 has more than that of 7.0, with which tests compare.
 const NEW_IN_7_2: [&str; 4] = ["client|no-touch", "client|setinfo", "cluster|myshardid", "waitaof"];
@@ -195,6 +196,10 @@ fn writes_wait_for_the_end_of_a_pause_and_idle_clients_go() {
     says(&mut client, "GET k", "nil");
     says(&mut client, "CLIENT UNPAUSE", "+OK");
     assert_eq!(next(&mut writer), ":1");
+    let begun = Instant::now();
+    says(&mut client, "CLIENT PAUSE 300 WRITE", "+OK");
+    says(&mut writer, "INCR k", ":2");
+    assert!(begun.elapsed().as_millis() >= 290);
     says(&mut client, "CONFIG SET timeout 1", "+OK");
     until("the idle one is let go", || writer.closed().then_some(()));
 }

@@ -48,7 +48,7 @@ async fn watch_policy(registry: &Registry, shared: &Shared) {
     loop {
         shared.policies.changed.notified().await;
         // Silent connections, too, find out whether they may stay.
-        registry.entries().iter().for_each(|entry| entry.ear.stir());
+        registry.stir_all();
         trim_tracked(shared, &shared.policies.current());
     }
 }

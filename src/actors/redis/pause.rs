@@ -2,6 +2,7 @@
 
 use crate::time::MonoMillis;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
+use std::time::Duration;
 
 /// Ends by the node's monotonic clock; 0 if there never was a pause, or it is over.
 #[derive(Debug, Default)]
@@ -30,8 +31,10 @@ impl Pause {
         self.writes.load(Relaxed) > 0
     }
 
-    pub(super) fn holds(&self, is_write: bool, now: MonoMillis) -> bool {
+    /// How much longer such a command waits, if it does.
+    pub(super) fn left(&self, is_write: bool, now: MonoMillis) -> Option<Duration> {
         _ = self.writes.fetch_update(Relaxed, Relaxed, |end| (end <= now.0).then_some(0));
-        now.0 < if is_write { &self.writes } else { &self.reads }.load(Relaxed)
+        let end = if is_write { &self.writes } else { &self.reads }.load(Relaxed);
+        (now.0 < end).then(|| Duration::from_millis(end - now.0))
     }
 }

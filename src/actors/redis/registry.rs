@@ -288,6 +288,11 @@ impl Registry {
         self.connections().all.values().cloned().collect()
     }
 
+    /// Lets each look at what has changed for all.
+    pub(super) fn stir_all(&self) {
+        self.entries().iter().for_each(|entry| entry.ear.stir());
+    }
+
     /// The [buffers](Entry::buffers) of each. Many clients send INFO as they connect, so no entry is cloned for it.
     pub(super) fn buffers(&self) -> Vec<[usize; 2]> {
         self.connections().all.values().map(|entry| entry.buffers()).collect()

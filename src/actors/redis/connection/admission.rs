@@ -12,9 +12,6 @@ use std::io;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
 
-/// Between two looks whether a pause is over.
-const LOOK: Duration = Duration::from_millis(10);
-
 impl Connection {
     /// Waits until a command may go on, or says why it may not.
     pub(super) async fn admit<S: AsyncRead + AsyncWrite + Unpin>(
@@ -24,7 +21,7 @@ impl Connection {
         batch: &mut Batch,
         output: &mut Output<'_, S>,
     ) -> io::Result<Result<(), ReplyError>> {
-        if self.caller.port.registry.pause.may_hold() && self.is_paused(found) {
+        if self.caller.port.registry.pause.may_hold() && self.pause_left(found).is_some() {
             Box::pin(self.sit_out(found, batch, output)).await?;
         }
         self.wait_for_databases(found.command.name).await;
@@ -94,14 +91,14 @@ impl Connection {
         Ok(())
     }
 
-    fn is_paused(&self, found: Resolved) -> bool {
+    fn pause_left(&self, found: Resolved) -> Option<Duration> {
         let is_write = match found.command.id {
             Name::Exec => self.transaction.queued().iter().any(|it| may_write(it.found)),
             _ => may_write(found),
         };
         // Unlike in Redis a pause of all commands can be ended, also by who has to log in first.
         let is_spared = found.spec().name == "unpause" || found.spec().is(flag::NO_AUTH);
-        !is_spared && self.caller.port.registry.pause.holds(is_write, self.shared.mono())
+        self.caller.port.registry.pause.left(is_write, self.shared.mono()).filter(|_| !is_spared)
     }
 
     async fn sit_out<S: AsyncRead + AsyncWrite + Unpin>(
@@ -111,15 +108,26 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> io::Result<()> {
         self.flush(batch, output).await?;
-        while self.is_paused(found) {
+        while let Some(left) = self.pause_left(found) {
             self.follow_policy();
             if self.closing || self.shared.closing.doors.are_shut() {
                 return Err(self.break_off(output).await);
             }
             self.bring_news(output).await?;
-            // As in Redis, nothing is done for a client that has given up: it may send the same again.
-            output.pause(LOOK).await?;
+            output.write().await?;
+            let mut guest = self.shared.closing.doors.enter();
+            tokio::select! {
+                biased;
+                // As in Redis, nothing is done for a client that has given up: it may send the same again.
+                () = output.gone() => return Err(io::ErrorKind::ConnectionAborted.into()),
+                () = tokio::time::sleep(left) => {}
+                () = self.shared.closing.doors.show_out(&mut guest, true) => {}
+                // By a message, other rights, or CLIENT UNPAUSE.
+                () = self.caller.entry.ear.stirred() => {}
+            }
         }
+        // A message may have come with the last stir.
+        self.caller.entry.ear.stir();
         batch.start = Instant::now();
         Ok(())
     }

@@ -181,6 +181,7 @@ impl Connection {
             }
             ClientCommand::Unpause => {
                 registry.pause.end();
+                registry.stir_all();
                 Reply::Ok
             }
             ClientCommand::Tracking(Some(options)) => Box::pin(self.start_tracking(options))
