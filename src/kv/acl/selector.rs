@@ -115,15 +115,14 @@ impl Selector {
     }
 
     fn has_command(&self, found: Found, words: &[Bytes]) -> bool {
-        let fits = |name: &str| match (name.strip_prefix('@'), name.split_once('|')) {
-            (Some(name), _) => {
-                found.spec().all_categories() & category::by_name(name.as_bytes()) != 0
-            }
-            (None, Some((command, first))) => {
-                command == found.command.name
-                    && words.get(1).is_some_and(|word| word.eq_ignore_ascii_case(first.as_bytes()))
-            }
-            (None, None) => name == found.command.name,
+        let is_first = |first: &str| {
+            words.get(1).is_some_and(|word| word.eq_ignore_ascii_case(first.as_bytes()))
+        };
+        let fits = |name: &str| match name.strip_prefix('@') {
+            Some(name) => found.spec().all_categories() & category::by_name(name.as_bytes()) != 0,
+            None => name.strip_prefix(found.command.name).is_some_and(|rest| {
+                rest.is_empty() || rest.strip_prefix('|').is_some_and(is_first)
+            }),
         };
         let last = self.commands.iter().rfind(|(_, name)| fits(name));
         last.map_or(self.all_commands, |(is_allowed, _)| *is_allowed)
