@@ -1,8 +1,8 @@
 //! Who asks: what commands need to know of the connection that they came by.
 
 use super::context::PortContext;
+use super::entry::Entry;
 use super::login::Login;
-use super::registry::Entry;
 use super::standing;
 use crate::actors::router::{Mode, Router};
 use crate::kv::acl::{DEFAULT_USER, Rights};

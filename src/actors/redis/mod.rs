@@ -17,6 +17,7 @@ mod cluster;
 mod connection;
 mod context;
 mod denials;
+mod entry;
 mod fixed;
 mod following;
 mod functions;

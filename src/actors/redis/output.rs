@@ -5,8 +5,9 @@
 //! slow, and a client that neither takes nor sends anything for [`PATIENCE`] is let go.
 
 use super::ahead::Ahead;
+use super::entry::Entry;
 use super::held::FREE_BYTES;
-use super::registry::{Entry, Registry};
+use super::registry::Registry;
 use crate::actors::tallies::Counter;
 use crate::kv::Reply;
 use crate::kv::flow::Head;

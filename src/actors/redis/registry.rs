@@ -1,10 +1,10 @@
 //! The connections of a node, for CLIENT LIST, CLIENT KILL and the limit on their number; and what they share.
 
-use super::about::About;
 use super::ahead::AheadRoom;
 use super::awaited::Awaited;
 use super::census::Newest;
 use super::denials::Denials;
+use super::entry::Entry;
 use super::following::Following;
 use super::held::Room;
 use super::kind::PortKind;
@@ -13,21 +13,17 @@ use super::pause::Pause;
 use super::sizes::Sizes;
 use super::slowlog::SlowLog;
 use super::texts::Texts;
-use crate::actors::ear::Ear;
 use crate::actors::process;
 use crate::budgets::Budgets;
 use crate::kv::Words;
-use crate::kv::parse::{KillFilter, Resolved};
+use crate::kv::parse::KillFilter;
 use crate::limits::{LARGE_REQUEST_BYTES_MAX, PIPELINES_BYTES_MAX};
-use crate::net::resp::RespVersion;
 use bytes::Bytes;
-use nix::time::{ClockId, clock_gettime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
-use std::time::{Duration, Instant};
-use tokio::sync::Notify;
+use std::time::Duration;
 
 /// See the module's first lines.
 #[derive(Debug)]
@@ -94,46 +90,6 @@ impl Connections {
     }
 }
 
-/// One connection, as others see it.
-#[derive(Debug)]
-pub(crate) struct Entry {
-    /// Its number.
-    pub id: u64,
-    /// The client's address.
-    pub address: SocketAddr,
-    /// Ours.
-    pub local: SocketAddr,
-    /// What it gets without asking.
-    pub ear: Arc<Ear>,
-    since: Instant,
-    /// When something last came in or was taken, by [`coarse_millis`].
-    stirred: AtomicU64,
-    /// Bytes of requests that are not whole yet.
-    held: AtomicUsize,
-    /// Bytes of replies that the client has not taken yet.
-    owed: AtomicUsize,
-    about: Mutex<About>,
-    known: AtomicBool,
-    killed: AtomicBool,
-    kill: Notify,
-    /// It waits for something to take.
-    is_blocked: AtomicBool,
-    unblock: Notify,
-    /// It was told to wait no more …
-    is_told: AtomicBool,
-    /// … and is told so with an error.
-    with_error: AtomicBool,
-}
-
-/// How a client was told to wait no more.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Unblocked {
-    /// As if its time were up.
-    InTime,
-    /// With an error.
-    WithError,
-}
-
 /// A connection waits for as long as this is there.
 pub(super) struct Blocked<'a> {
     entry: &'a Entry,
@@ -146,18 +102,18 @@ pub(super) struct Blocked<'a> {
 impl Blocked<'_> {
     /// It tries to take something, and cannot be unblocked meanwhile; `false` if it has been already.
     pub(super) fn pause(&self) -> bool {
-        self.entry.is_blocked.swap(false, Relaxed)
+        self.entry.set_blocked(false)
     }
 
     /// There was nothing.
     pub(super) fn resume(&self) {
-        self.entry.is_blocked.store(true, Relaxed);
+        self.entry.set_blocked(true);
     }
 }
 
 impl Drop for Blocked<'_> {
     fn drop(&mut self) {
-        self.entry.is_blocked.store(false, Relaxed);
+        self.entry.set_blocked(false);
         self.registry.blocked.fetch_sub(1, Relaxed);
         self.registry.impatient.fetch_sub(self.is_impatient.into(), Relaxed);
         self.registry.awaited().leave(&self.keys, self.gives_up);
@@ -221,24 +177,7 @@ impl Registry {
             return None;
         }
         let id = self.last_id.fetch_add(1, Relaxed) + 1;
-        let entry = Arc::new(Entry {
-            id,
-            address: canonical(address),
-            local: canonical(local),
-            ear: Ear::new(id),
-            since: Instant::now(),
-            stirred: AtomicU64::new(coarse_millis()),
-            held: AtomicUsize::new(0),
-            owed: AtomicUsize::new(0),
-            about: Mutex::default(),
-            known: AtomicBool::new(false),
-            killed: AtomicBool::new(false),
-            kill: Notify::new(),
-            is_blocked: AtomicBool::new(false),
-            unblock: Notify::new(),
-            is_told: AtomicBool::new(false),
-            with_error: AtomicBool::new(false),
-        });
+        let entry = Arc::new(Entry::new(id, address, local));
         connections.all.insert(id, entry.clone());
         connections.strangers.insert(id);
         Some(entry)
@@ -308,17 +247,20 @@ impl Registry {
         self.entries().iter().filter(|entry| wanted(entry)).map(|entry| entry.line()).collect()
     }
 
+    /// A connection begins to wait for something to take.
+    pub(super) fn block<'a>(&'a self, entry: &'a Entry, words: &Words) -> Blocked<'a> {
+        entry.block();
+        self.blocked.fetch_add(1, Relaxed);
+        let is_impatient = words.patience().is_some_and(|millis| millis > 0);
+        self.impatient.fetch_add(is_impatient.into(), Relaxed);
+        let (keys, gives_up) = (Vec::from_iter(words.sources().cloned()), words.gives_up());
+        self.awaited().join(&keys, gives_up);
+        Blocked { entry, registry: self, keys, gives_up, is_impatient }
+    }
+
     /// Lets a connection that waits wait no more; whether there is one.
     pub(crate) fn unblock(&self, id: u64, with_error: bool) -> bool {
-        let connections = self.connections();
-        // Once for each time that it waits.
-        let entry = connections.all.get(&id).filter(|entry| entry.is_blocked.swap(false, Relaxed));
-        if let Some(entry) = entry {
-            entry.with_error.store(with_error, Relaxed);
-            entry.is_told.store(true, Relaxed);
-            entry.unblock.notify_one();
-        }
-        entry.is_some()
+        self.connections().all.get(&id).is_some_and(|entry| entry.unblock(with_error))
     }
 
     /// Closes the connections that fit; how many.
@@ -339,177 +281,9 @@ impl Registry {
     }
 }
 
-impl Entry {
-    /// Its line in CLIENT LIST.
-    pub(crate) fn line(&self) -> String {
-        let about = self.about();
-        let ([held, owed], [sub, psub, ssub]) = (self.buffers(), about.topics);
-        let multi = about.queued.map_or(-1, usize::cast_signed);
-        format!(
-            "id={} addr={} laddr={} fd=0 name={} age={} idle={} flags={} db={} \
-             sub={sub} psub={psub} ssub={ssub} multi={multi} \
-             qbuf={held} qbuf-free=0 argv-mem=0 multi-mem=0 rbs=0 rbp=0 obl=0 oll=0 omem={owed} tot-mem={} \
-             events={} cmd={} user={} redir={} resp={} lib-name={} lib-ver={}\n",
-            self.id,
-            self.address,
-            self.local,
-            about.name,
-            self.since.elapsed().as_secs(),
-            self.idle().as_secs(),
-            about.flags(self.is_blocked.load(Relaxed)),
-            about.database,
-            held + owed,
-            if owed > 0 { "rw" } else { "r" },
-            about.last_command.map_or_else(|| "NULL".to_owned(), Resolved::full_name),
-            about.user,
-            about.redirect(),
-            if about.version == RespVersion::Resp3 { 3 } else { 2 },
-            about.library,
-            about.library_version,
-        )
-    }
-
-    /// Since something last came in or was taken.
-    pub(super) fn idle(&self) -> Duration {
-        Duration::from_millis(coarse_millis().saturating_sub(self.stirred.load(Relaxed)))
-    }
-
-    /// Something came in, or was taken.
-    pub(crate) fn stir(&self) {
-        self.stirred.store(coarse_millis(), Relaxed);
-    }
-
-    /// So many bytes are here of requests that are not whole yet.
-    pub(crate) fn holds(&self, bytes: usize) {
-        self.held.store(bytes, Relaxed);
-    }
-
-    /// So many bytes of replies wait for the client.
-    pub(crate) fn owes(&self, bytes: usize) {
-        self.owed.store(bytes, Relaxed);
-    }
-
-    /// Bytes of requests that are not whole yet, and of replies that are not taken yet.
-    pub(super) fn buffers(&self) -> [usize; 2] {
-        [self.held.load(Relaxed), self.owed.load(Relaxed)]
-    }
-
-    pub(super) fn about(&self) -> About {
-        self.about.lock().unwrap_or_else(PoisonError::into_inner).clone()
-    }
-
-    pub(super) fn change(&self, change: impl FnOnce(&mut About)) {
-        change(&mut self.about.lock().unwrap_or_else(PoisonError::into_inner));
-    }
-
-    /// Its name; empty for none.
-    pub(crate) fn name(&self) -> String {
-        self.about().name
-    }
-
-    /// Names it.
-    pub(crate) fn set_name(&self, name: &[u8]) {
-        self.change(|about| about.name = String::from_utf8_lossy(name).into_owned());
-    }
-
-    /// Names the client's library.
-    pub(crate) fn set_library(&self, name: &[u8]) {
-        self.change(|about| about.library = String::from_utf8_lossy(name).into_owned());
-    }
-
-    /// And its version.
-    pub(crate) fn set_library_version(&self, version: &[u8]) {
-        self.change(|about| about.library_version = String::from_utf8_lossy(version).into_owned());
-    }
-
-    /// What it asked for last, if there is such a command, and in which protocol.
-    pub(crate) fn set_last(&self, command: Option<Resolved>, version: RespVersion) {
-        self.change(|about| (about.last_command, about.version) = (command, version));
-    }
-
-    /// It has selected this database.
-    pub(super) fn set_database(&self, database: u8) {
-        self.change(|about| about.database = database);
-    }
-
-    /// It begins to wait for something to take.
-    pub(super) fn blocked<'a>(&'a self, registry: &'a Registry, words: &Words) -> Blocked<'a> {
-        self.is_told.store(false, Relaxed);
-        self.is_blocked.store(true, Relaxed);
-        registry.blocked.fetch_add(1, Relaxed);
-        let is_impatient = words.patience().is_some_and(|millis| millis > 0);
-        registry.impatient.fetch_add(is_impatient.into(), Relaxed);
-        let (keys, gives_up) = (Vec::from_iter(words.sources().cloned()), words.gives_up());
-        registry.awaited().join(&keys, gives_up);
-        Blocked { entry: self, registry, keys, gives_up, is_impatient }
-    }
-
-    /// Resolves when it shall wait no more.
-    pub(super) async fn unblocked(&self) -> Unblocked {
-        // What came too late for the last time does not count.
-        while !self.is_told.swap(false, Relaxed) {
-            self.unblock.notified().await;
-        }
-        if self.with_error.load(Relaxed) { Unblocked::WithError } else { Unblocked::InTime }
-    }
-
-    fn kill(&self) {
-        self.killed.store(true, Relaxed);
-        self.kill.notify_one();
-        // Between two commands it listens to that alone.
-        self.ear.stir();
-    }
-
-    /// Whether it was killed.
-    pub(crate) fn is_killed(&self) -> bool {
-        self.killed.load(Relaxed)
-    }
-
-    /// Resolves when it is killed.
-    pub(crate) async fn killed(&self) {
-        while !self.is_killed() {
-            self.kill.notified().await;
-        }
-    }
-}
-
-/// The time as of the kernel's last tick, 10 ms ago at most, which is quicker to tell than the exact
-/// one (`clock_gettime(2)`, `time(7)`).
-fn coarse_millis() -> u64 {
-    let time = clock_gettime(ClockId::CLOCK_MONOTONIC_COARSE).expect("Linux has it since 2.6.32");
-    Duration::from(time).as_millis() as u64
-}
-
-/// An IPv4 address as such, also where one socket listens for both kinds.
-fn canonical(address: SocketAddr) -> SocketAddr {
-    SocketAddr::new(address.ip().to_canonical(), address.port())
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn a_line_tells_what_a_connection_does() {
-        let registry = Registry::new(1, &Budgets::default());
-        let address = |text: &str| text.parse().unwrap();
-        let entry = registry
-            .open(address("[::ffff:10.0.0.7]:41"), address("[::1]:6379"), Duration::ZERO)
-            .unwrap();
-        let line = entry.line();
-        assert!(line.starts_with("id=1 addr=10.0.0.7:41 laddr=[::1]:6379 "), "{line}");
-        assert!(line.contains(" idle=0 ") && line.contains(" cmd=NULL "), "{line}");
-        let command = crate::kv::parse::resolve(&["config", "get", "a"].map(Into::into)).unwrap();
-        entry.set_last(Some(command), RespVersion::Resp3);
-        entry.holds(5);
-        entry.owes(7);
-        let line = entry.line();
-        assert!(
-            line.contains(" qbuf=5 ") && line.contains(" omem=7 tot-mem=12 events=rw "),
-            "{line}"
-        );
-        assert!(line.contains(" cmd=config|get ") && line.contains(" resp=3 "), "{line}");
-    }
 
     #[test]
     fn strangers_make_room_and_clients_do_not() {

@@ -2,8 +2,8 @@
 
 use super::Connection;
 use crate::actors::ear::Heard;
+use crate::actors::redis::entry::Entry;
 use crate::actors::redis::output::Output;
-use crate::actors::redis::registry::Entry;
 use crate::actors::shared::Shared;
 use crate::kv::acl::Rights;
 use crate::kv::parse::Resolved;

@@ -4,8 +4,9 @@
 //! that is gone, unless it goes in that very moment, and then it has got no answer.
 
 use super::{Batch, Connection, Inlet};
+use crate::actors::redis::entry::Unblocked;
 use crate::actors::redis::output::Output;
-use crate::actors::redis::registry::{Blocked, Unblocked};
+use crate::actors::redis::registry::Blocked;
 use crate::actors::router::Mode;
 use crate::kv::parse::resolve;
 use crate::kv::{Command, Reply, ReplyError, Words};
@@ -74,7 +75,7 @@ impl Connection {
             inlet.answered(output);
             inlet.queued.answered();
             inlet.pipeline.answered();
-            blocked.get_or_insert_with(|| entry.blocked(&port.registry, &words));
+            blocked.get_or_insert_with(|| port.registry.block(&entry, &words));
             let command = Command::Words(words.clone());
             let stays = command.bucket().is_some_and(|bucket| self.stays_here(bucket));
             let mode = if stays { Mode::Onward } else { self.caller.mode() };
