@@ -232,11 +232,20 @@ impl FjallStore {
         })
     }
 
+    /// Whether a row is to be written. Jobs, locks and nodes of queues mostly come and go between two batches. Their
+    /// tombstones would hide nothing, and every range would have to pass them until they reach the last level.
+    fn is_needed(&self, (key, value): &(&[u8], Option<Cow<'_, [u8]>>)) -> bool {
+        value.is_some() || {
+            let hash = tables::hash(key);
+            self.unflushed.may_have(hash) || self.editions.newest().runs.may_have(key, hash)
+        }
+    }
+
     fn write_memtable(&self, batches: &[Arc<Batch>], bytes: usize) -> Result<(), StateError> {
         let rows = batches.iter().map(|batch| batch.len()).sum();
         let mut out = OwnedWriteBatch::with_capacity(self.database.clone(), rows)
             .durability(Some(PersistMode::Buffer));
-        for (key, value) in self.stored(batches) {
+        for (key, value) in self.stored(batches).filter(|row| self.is_needed(row)) {
             self.unflushed.add(tables::hash(key));
             match value {
                 Some(value) => out.insert(&self.rows, key, value.as_ref()),
@@ -278,10 +287,13 @@ impl FjallStore {
         let _flushing = tree.get_flush_lock();
         let number = self.database.supervisor.seqno.next();
         let all: usize = batches.iter().map(|batch| batch.len()).sum();
-        let rows = self.stored(batches).enumerate().map(|(done, (key, value))| {
+        let paced = self.stored(batches).enumerate().map(|(done, row)| {
             if done % ROWS_PER_STEP == 0 {
                 at(done as f64 / all as f64);
             }
+            row
+        });
+        let rows = paced.filter(|row| self.is_needed(row)).map(|(key, value)| {
             Ok(match value {
                 Some(value) => {
                     InternalValue::from_components(key, value.as_ref(), number, ValueType::Value)

@@ -106,6 +106,11 @@ impl Guide {
         self.block(&head_of(key), hash).ok()?.map(|at| self.place(at))
     }
 
+    /// False if the table has none.
+    pub(super) fn may_have(&self, key: &[u8], hash: u64) -> bool {
+        !matches!(self.block(&head_of(key), hash), Ok(None))
+    }
+
     /// The first block that may have a key with this head and hash.
     fn block(&self, head: &Head, hash: u64) -> lsm_tree::Result<Option<usize>> {
         let part = self.filter_ends.partition_point(|end| end < head);

@@ -87,6 +87,11 @@ impl GuidedRuns {
         said.filter_map(Result::transpose).next().transpose()
     }
 
+    /// False if no table has anything of this key. Reads nothing from the disk.
+    pub(super) fn may_have(&self, key: &[u8], hash: u64) -> bool {
+        covering(&self.runs, key).any(|one| one.guide().is_none_or(|it| it.may_have(key, hash)))
+    }
+
     /// So many rows of a table that stand for equal parts of its bytes; `None` if it has no guide.
     pub(super) fn samples(
         &self,

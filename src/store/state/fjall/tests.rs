@@ -97,6 +97,29 @@ fn the_newest_row_counts_whichever_way_it_came_and_after_a_start() {
 }
 
 #[test]
+fn a_row_that_was_never_stored_leaves_no_tombstone() {
+    for (removed, is_table) in [(FEW as u64, false), (KEYS, true)] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let (store, chance, model) = (open(dir.path()), &mut Chance::seeded(7), &mut Model::new());
+        write(&store, MANY, chance, model);
+        while store.editions.newest().runs.read_guide() {}
+        let (rows, stored) = (store.rows.approximate_len(), model.len());
+        let mut batch = Batch::new();
+        for key in (0..removed).map(u64::to_be_bytes) {
+            model.remove(&key[..]);
+            batch.delete(key.into());
+        }
+        batch.set_applied(GroupId(1), Index(2));
+        store.write(&[Arc::new(batch)]).expect("writes");
+        assert_eq!(store.rows.tree.table_count(), 1 + usize::from(is_table));
+        // Filters err now and then.
+        let needless = store.rows.approximate_len() - rows - (stored - model.len());
+        assert!(needless <= removed as usize / 10, "{needless} of {removed}");
+        check(store.view().as_ref(), model);
+    }
+}
+
+#[test]
 fn the_same_is_read_with_room_for_all_guides_for_some_or_for_none() {
     let dir = tempfile::tempdir().expect("a folder");
     let (chance, model) = (&mut Chance::seeded(6), &mut Model::new());
