@@ -153,6 +153,19 @@ impl Words {
         self.spec.name == "xreadgroup"
     }
 
+    /// Whether one who waits at its keys may find something behind it. Not behind the work of a stream's consumers:
+    /// each poll writes the key, and all groups that wait there would be asked after it.
+    pub(in crate::kv) fn may_end_waits(&self) -> bool {
+        self.is_write()
+            && !matches!(self.spec.name, "xreadgroup" | "xack" | "xclaim" | "xautoclaim")
+    }
+
+    /// Whether its reply may have values in it. Redis calls that `access`, but not of the claims.
+    pub(crate) fn may_answer_values(&self) -> bool {
+        self.spec.keys.iter().any(|keys| keys.flags.contains(&"access"))
+            || matches!(self.spec.name, "xclaim" | "xautoclaim")
+    }
+
     /// The streams of which it wants what comes from now on.
     pub fn awaited(&self) -> impl Iterator<Item = Bytes> {
         awaited(&self.words).into_iter().filter_map(|(key, _)| self.words.get(key).cloned())

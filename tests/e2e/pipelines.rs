@@ -128,8 +128,6 @@ fn reads_behind_a_long_reply_go_together() {
     let mut client = cluster.client(leader % NODES + 1);
     client.command(&["RPUSH", "long", &"x".repeat(2_000_000)]);
     client.line("SADD set 7 150");
-    // Until it knows better, a connection asks for few values at a time.
-    (0..100).for_each(|_| _ = client.line("SCARD set"));
     let units = || -> f64 {
         let all = samples(&cluster, leader).into_iter();
         all.filter(|(name, _)| name.starts_with("eraft_raft_witnessed_reads")).map(|it| it.1).sum()

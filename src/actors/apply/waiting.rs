@@ -195,7 +195,7 @@ impl Waiting {
         let mut in_vain = BTreeSet::new();
         // Who waits at several may take from any: not before one who has waited there for longer.
         let mut keys = Vec::from_iter(keys);
-        keys.sort_by_key(|key| self.queues.get(*key).and_then(|queue| queue.order.first()));
+        keys.sort_by_cached_key(|key| self.queues.get(*key).and_then(|queue| queue.order.first()));
         for key in keys {
             let (before, mut empty) = (called.len(), BTreeSet::new());
             // Those of a node that is gone do not come: each time twice as many are told.

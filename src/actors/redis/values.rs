@@ -52,7 +52,7 @@ pub(super) fn values_of(command: &Command) -> usize {
         | Command::GetRange { .. }
         | Command::Set { get: true, .. } => 1,
         Command::MGet { keys } => keys.len(),
-        Command::Words(_) if !command.grows() => 1,
+        Command::Words(words) if !command.grows() => words.may_answer_values().into(),
         Command::Within { .. }
         | Command::Eval(_)
         | Command::Call { .. }
@@ -98,6 +98,17 @@ pub(super) fn value_bytes(reply: &Reply, each: bool) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::kv::Words;
+
+    #[test]
+    fn commands_that_answer_a_number_bring_no_value() {
+        let values = |line| values_of(&Command::Words(Words::of_line(line)));
+        assert_eq!(["XACK s g 1-1", "ZREM z m", "LREM l 1 v", "SCARD s"].map(values), [0; 4]);
+        assert_eq!(
+            ["LPOP l", "HGET h f", "XCLAIM s g c 0 1-1", "XINFO STREAM s"].map(values),
+            [1; 4]
+        );
+    }
 
     #[test]
     fn many_large_strings_are_expected_only_at_a_node_that_has_had_such() {

@@ -255,6 +255,7 @@ impl Machine {
         let counted = before.as_ref().map(bytes).transpose()?;
         let counts = now.as_ref().map(bytes).transpose()?;
         if counted.is_some() || counts.is_some() {
+            self.bells.changed(&row);
             self.count(rows, bucket, &row, counted, counts);
         }
         if let Some(due) = now.as_ref().and_then(Held::due) {

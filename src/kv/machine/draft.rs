@@ -35,6 +35,8 @@ struct Draft<'a, R> {
     random: u64,
     /// So many of the keys that are opened next count as hits or misses.
     lookups: usize,
+    /// The bells of its keys ring, if these are written.
+    rings: bool,
     ground: Here<'a, R>,
 }
 
@@ -157,6 +159,7 @@ impl<R: Rows> Draft<'_, R> {
                 Some(held) => entry_of(held, &self.ground)?,
                 None => Entry::default(),
             };
+            slot.rings = false;
             self.desk.put(row.clone(), slot, entry);
         }
         self.desk.last = Some((bucket, epoch, row));
@@ -171,6 +174,7 @@ impl<R: Rows> Keys for Draft<'_, R> {
         let (slot, entry) = self.desk.keys.get_mut(row).expect("just fetched");
         self.ground.home = (*bucket, *epoch);
         slot.was_found |= entry.value().is_some();
+        slot.rings |= self.rings;
         let notes = &self.machine.notes;
         if self.lookups > 0 {
             self.lookups -= 1;
@@ -216,8 +220,8 @@ impl Machine {
     ) -> Answer {
         let ground = self.ground(rows, (Bucket(0), Epoch(0)), time, budget, outlet);
         let lookups = if words.is_write() || desk.is_rehearsal { 0 } else { words.keys().count() };
-        let mut draft =
-            Draft { machine: self, rows, desk, random: words.random(), lookups, ground };
+        let (random, rings) = (words.random(), words.may_end_waits());
+        let mut draft = Draft { machine: self, rows, desk, random, lookups, rings, ground };
         let run = words.spec().run.expect("it has been looked up for that");
         let reply = run(&mut draft, words.as_slice())?;
         if !words.is_write() {
@@ -249,8 +253,8 @@ impl Machine {
         let (work, desk) = (Cell::new(0), &mut Desk::default());
         let ground = self.ground(rows, (Bucket(0), Epoch(0)), self.meta.time, &self.budget, None);
         let ground = Here { work: &work, ..ground };
-        let mut draft =
-            Draft { machine: self, rows, desk, random: words.random(), lookups: 0, ground };
+        let (random, rings) = (words.random(), false);
+        let mut draft = Draft { machine: self, rows, desk, random, lookups: 0, rings, ground };
         _ = words.spec().run.map(|run| run(&mut draft, words.as_slice()));
     }
 

@@ -31,6 +31,8 @@ pub(super) struct Slot {
     pub(super) presence: Presence,
     /// A command has found it on the desk.
     pub(super) was_found: bool,
+    /// What is done to it may end the waiting of a client: see `Words::may_end_waits`.
+    pub(super) rings: bool,
     /// What the command sees; `None` also if the key has expired and its row is still there.
     pub(super) live: Option<Held>,
 }
@@ -156,6 +158,7 @@ impl Machine {
             stored,
             presence,
             was_found: false,
+            rings: true,
             live,
         })
     }
@@ -313,6 +316,9 @@ impl Machine {
     fn account(&mut self, rows: &mut impl Rows, slot: &Slot, after: Option<Stored>) {
         self.notes.written(slot.key(), slot.presence, after.is_some());
         let bytes = |stored: Stored| slot.key_bytes + stored.value_bytes;
+        if slot.rings {
+            self.bells.changed(&slot.row);
+        }
         self.count(rows, slot.bucket, &slot.row, slot.stored.map(bytes), after.map(bytes));
         let deadline = after.and_then(|stored| stored.deadline);
         assert!(deadline.is_none_or(|at| at > self.meta.time), "what is over is not written");
@@ -353,7 +359,6 @@ impl Machine {
         after: Option<u64>,
     ) {
         self.watches.changed(data_row);
-        self.bells.changed(data_row);
         self.databases.count(bucket, data_row, before.is_some(), after.is_some());
         if self.buckets.count(bucket, before, after) == Ownership::Leaving {
             self.mark(rows, bucket, What::Key(data_row));
@@ -384,6 +389,7 @@ impl Machine {
             if self.buckets.served(bucket).is_ok() {
                 self.notes.expired(data_key(&data_row)?);
             }
+            self.bells.changed(&data_row);
             self.count(rows, bucket, &data_row, Some(before), None);
             self.abandon(rows, bucket, stored.tree);
             rows.delete(data_row);

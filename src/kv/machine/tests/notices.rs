@@ -1,7 +1,9 @@
 //! What a machine notes. Which event each command has, a real Redis says (`tests/e2e/key_events.rs`).
 
+use super::shares::entry;
 use super::{Replica, b, get, parsed, set, set_for, words};
-use crate::kv::{Command, EventClasses, Interest, Notices, Words};
+use crate::kv::{Command, EventClasses, Interest, Notices, Reply, Words};
+use crate::shard::LEVEL_NEWEST;
 
 fn listening() -> Replica {
     let mut replica = Replica::new();
@@ -87,6 +89,25 @@ fn a_flush_rings_all_bells_and_invalidates_where_keys_can_be() {
         replica.run(Command::Flush);
         assert_eq!(replica.machine.take_rung().len(), 1);
         assert_eq!(replica.machine.take_notices().flushed, buckets > 0);
+    }
+}
+
+#[test]
+fn the_consumers_of_a_stream_ring_no_bell_by_their_work() {
+    let (mut replica, poll) = (Replica::new(), "XREADGROUP GROUP g c STREAMS s >");
+    replica.machine.listen(&"s".into(), true);
+    for (lines, rings) in [
+        (&["XGROUP CREATE s g 0 MKSTREAM"][..], true),
+        (&[poll, "XADD s 1-1 f v", poll], true),
+        (&[poll, "XCLAIM s g d 0 1-1", "XAUTOCLAIM s g c 0 0", "XACK s g 1-1", "XLEN s"], false),
+        (&["XGROUP SETID s g 0", poll], true),
+        (&[poll, "DEL s"], true),
+    ] {
+        let commands = lines.iter().map(|line| parsed(&Vec::from_iter(line.split(' '))));
+        replica.time += 1;
+        let replies = entry(&mut replica, LEVEL_NEWEST, &[&Vec::from_iter(commands)]);
+        assert!(!replies.iter().any(|it| matches!(it, Reply::Error(_))), "{replies:?}");
+        assert_eq!(replica.machine.take_rung().len(), usize::from(rings), "{lines:?}");
     }
 }
 
