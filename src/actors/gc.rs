@@ -367,7 +367,8 @@ mod tests {
         let mut now = 0;
         let mut step = |millis, (groups, mib), living, free| {
             now += millis;
-            let forgotten = Forgotten { times: groups + mib, groups, bytes: mib * MIB };
+            let (times, bytes) = (groups + mib, mib * MIB);
+            let forgotten = Forgotten { times, groups, bytes, unremoved_bytes: bytes };
             let (now, living) = (MonoMillis(now), living * MIB);
             let seen = Seen { now, work: 0, forgotten, living, free };
             // Only what is forgotten counts here.

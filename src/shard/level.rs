@@ -37,7 +37,7 @@
 //! | 28 | entries of version 24; the names of consumers are kept by their numbers too; XPENDING and XINFO CONSUMERS count only for those who have entries |
 //! | 29 | `PeerMessage::Scant`; a replica on a full disk takes what its group waits for |
 //! | 30 | entries of version 25; `Reply::Postponed`; `PeerMessage::Bridged` |
-//! | 31 | entries of version 26; a small desk outlasts transactions, scripts and commands on other keys; a large leaf stays as it is beside a new one; a node that grows joins none; reads of streams look at fewer nodes; keys of other databases count less in a SCAN; `Command::Heard`, `At` |
+//! | 31 | entries of version 26; a small desk outlasts transactions, scripts and commands on other keys; a large leaf stays as it is beside a new one; a node that grows joins none; the list of trees that are gone has the extent of small ones; reads of streams look at fewer nodes; keys of other databases count less in a SCAN; `Command::Heard`, `At` |
 
 /// The newest level that this program knows.
 pub const LEVEL_NEWEST: u32 = 31;

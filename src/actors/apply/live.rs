@@ -29,6 +29,8 @@ pub struct Forgotten {
     pub groups: u64,
     /// Bytes of keys and values that were forgotten with their buckets or trees.
     pub bytes: u64,
+    /// Those of them that went together with buckets. The rows of trees are removed one by one.
+    pub unremoved_bytes: u64,
 }
 
 /// The living prefixes of one group.
@@ -59,7 +61,10 @@ impl Live {
         if let Some(known) = groups.get(&group).filter(|known| **known != life) {
             if known.generation == life.generation {
                 let bytes = life.forgotten_bytes.saturating_sub(known.forgotten_bytes);
-                self.count(|so_far| so_far.bytes += bytes);
+                self.count(|so_far| {
+                    so_far.bytes += bytes;
+                    so_far.unremoved_bytes += if known.epochs == life.epochs { 0 } else { bytes };
+                });
             } else {
                 self.group_forgotten();
             }
@@ -156,8 +161,10 @@ mod tests {
         assert!(live.forgotten(&mark(1)) && live.forgotten(&mark(4)), "moves that are over");
         assert!(!live.forgotten(&mark(2)) && !live.forgotten(&mark(5)), "open, or not begun");
         live.publish(group, GroupLife { forgotten_bytes: 9, ..life.clone() });
-        assert_eq!(live.so_far(), Forgotten { times: 1, groups: 0, bytes: 2 });
+        assert_eq!(live.so_far(), Forgotten { times: 1, groups: 0, bytes: 2, unremoved_bytes: 0 });
+        let epochs = Arc::new(vec![Epoch(1), Epoch(5)]);
+        live.publish(group, GroupLife { forgotten_bytes: 12, epochs, ..life.clone() });
         live.publish(group, GroupLife { generation: RowGeneration(3), ..life });
-        assert_eq!(live.so_far(), Forgotten { times: 2, groups: 1, bytes: 2 });
+        assert_eq!(live.so_far(), Forgotten { times: 3, groups: 1, bytes: 5, unremoved_bytes: 3 });
     }
 }

@@ -72,6 +72,8 @@ pub(in crate::kv) struct Head {
     pub(in crate::kv) kind: Kind,
     /// By which its nodes are known; 0: it has none.
     pub(in crate::kv) id: u64,
+    /// Their numbers are below this one.
+    pub(in crate::kv) next: u64,
     /// Bytes of its nodes.
     pub(in crate::kv) bytes: u64,
     /// Of a hash, when the first field expires.
@@ -82,14 +84,14 @@ impl Head {
     pub(in crate::kv) fn read(value: &[u8]) -> Option<Self> {
         let mut at = 1;
         let kind = Kind::of_byte(*value.first()?)?;
-        let (id, _next) = (number(value, &mut at)?, number(value, &mut at)?);
+        let (id, next) = (number(value, &mut at)?, number(value, &mut at)?);
         let bytes = number(value, &mut at)?;
         let first_expiry = if value[0] & !ORDERED == EXPIRING_HASH {
             Some(UnixMillis(number(value, &mut at)?))
         } else {
             None
         };
-        Some(Self { kind, id, bytes, first_expiry })
+        Some(Self { kind, id, next, bytes, first_expiry })
     }
 }
 

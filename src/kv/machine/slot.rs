@@ -45,16 +45,16 @@ struct Stored {
     first_expiry: Option<UnixMillis>,
     /// Of a collection with its nodes.
     value_bytes: u64,
-    /// The tree that belongs to it; 0: none.
-    tree: u64,
+    /// Of a collection that has a tree.
+    tree: Option<Head>,
 }
 
 impl Stored {
     fn of(held: &Held) -> Result<Self, DamagedRow> {
-        let (mut value_bytes, mut tree, mut first_expiry) = (held.value.len() as u64, 0, None);
+        let (mut value_bytes, mut tree, mut first_expiry) = (held.value.len() as u64, None, None);
         if held.is_collection {
             let head = Head::read(&held.value).ok_or(DamagedRow("collections"))?;
-            (value_bytes, tree) = (value_bytes + head.bytes, head.id);
+            (value_bytes, tree) = (value_bytes + head.bytes, (head.id > 0).then_some(head));
             first_expiry = head.first_expiry;
         }
         Ok(Self { deadline: held.deadline, first_expiry, value_bytes, tree })
@@ -87,7 +87,7 @@ impl Slot {
 
     /// Whether what is stored has rows besides this one.
     pub(super) fn has_tree(&self) -> bool {
-        self.stored.is_some_and(|stored| stored.tree > 0)
+        self.stored.is_some_and(|stored| stored.tree.is_some())
     }
 }
 
@@ -238,7 +238,7 @@ impl Machine {
         parts.iter().for_each(|part| row.extend_from_slice(part));
         self.abandon_tree(rows, &slot);
         let stored =
-            Stored { deadline, first_expiry: None, value_bytes: value_bytes as u64, tree: 0 };
+            Stored { deadline, first_expiry: None, value_bytes: value_bytes as u64, tree: None };
         self.write(rows, slot, stored, row);
     }
 
@@ -255,7 +255,7 @@ impl Machine {
         row.extend_from_slice(value);
         let first_expiry = Head::read(value).and_then(|head| head.first_expiry);
         let value_bytes = value.len() as u64 + node_bytes;
-        let stored = Stored { deadline, first_expiry, value_bytes, tree: 0 };
+        let stored = Stored { deadline, first_expiry, value_bytes, tree: None };
         self.write(rows, slot, stored, row);
     }
 

@@ -14,6 +14,7 @@ use crate::codec;
 use crate::controls::{Control, active};
 use crate::effort::Cost;
 use crate::ids::{Bucket, Epoch};
+use crate::kv::keys::Head;
 use crate::kv::tree::Page;
 use crate::rows::Rows;
 use bytes::Bytes;
@@ -31,6 +32,13 @@ const KEEPING_UP_LEVEL: u32 = 13;
 /// removed.
 pub(super) const WEIGHING_LEVEL: u32 = 23;
 const WEIGHED_BYTES: usize = 32 * 1024;
+/// From this one on the list has the [`Extent`] of a tree that never had more nodes than these. They are removed unread:
+/// to open a range of the store takes longer, and jobs of some kilobytes go by the thousand.
+const EXTENT_LEVEL: u32 = 31;
+const EXTENT_NODES_MAX: u64 = 64;
+
+/// The numbers of a tree's nodes are below the first; the second is their bytes.
+type Extent = (u64, u64);
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
@@ -170,11 +178,15 @@ impl Machine {
     }
 
     /// The key of this tree is gone.
-    pub(super) fn abandon(&mut self, rows: &mut impl Rows, bucket: Bucket, tree: u64) {
-        if tree > 0 {
-            self.put_part(rows, bucket, (LIST, tree), Some(Bytes::new().into()));
-            self.trees.litter(bucket);
-        }
+    pub(super) fn abandon(&mut self, rows: &mut impl Rows, bucket: Bucket, tree: Option<Head>) {
+        let Some(Head { id, next, bytes, .. }) = tree else { return };
+        // While a bucket comes, a key's row may be older than its nodes.
+        let is_small = self.budget.level() >= EXTENT_LEVEL
+            && next <= EXTENT_NODES_MAX
+            && self.buckets.served(bucket).is_ok();
+        let extent = if is_small { codec::encode::<Extent>(&(next, bytes)) } else { Vec::new() };
+        self.put_part(rows, bucket, (LIST, id), Some(Bytes::from(extent).into()));
+        self.trees.litter(bucket);
     }
 
     /// Whether the key of this tree is gone. It then never has one again.
@@ -232,6 +244,17 @@ impl Machine {
                 continue;
             };
             let part = |tree, node| self.layout.part(bucket, epoch, tree, node);
+            if let Some(extent) = rows.get(&part(LIST, tree)).filter(|it| !it.is_empty()) {
+                let (next, bytes): Extent =
+                    codec::decode(&extent).map_err(|_| DamagedRow("trees"))?;
+                let nodes = (0..next.min(EXTENT_NODES_MAX)).map(|node| part(tree, node));
+                for row in nodes.chain([part(LIST, tree)]) {
+                    rows.delete(row.to_vec());
+                }
+                self.buckets.forgotten += bytes;
+                left = left.saturating_sub(next.max(1) as usize);
+                continue;
+            }
             let mut nodes = Vec::new();
             rows.range(&part(tree, from), &part(tree + 1, 0), &mut |row, value| {
                 self.trees.removed += value.len() as u64;

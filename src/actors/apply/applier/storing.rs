@@ -146,6 +146,7 @@ impl<S: ApplySink> Applier<S> {
         let after = self.live.so_far();
         // Nobody has counted the bytes of a whole group.
         let is_group = after.groups > before.groups;
-        self.overlay.have_died(if is_group { u64::MAX } else { after.bytes - before.bytes });
+        let bytes = after.unremoved_bytes - before.unremoved_bytes;
+        self.overlay.have_died(if is_group { u64::MAX } else { bytes });
     }
 }

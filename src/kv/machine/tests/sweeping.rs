@@ -9,6 +9,7 @@ use crate::kv::machine::trees::PER_ENTRY;
 use crate::kv::{Command, EntryBuilder, Machine};
 use crate::limits::BUCKETS;
 use crate::rows::Rows;
+use crate::shard::LEVEL_NEWEST;
 use crate::time::UnixMillis;
 use bytes::Bytes;
 use std::cell::Cell;
@@ -110,6 +111,24 @@ fn nor_is_it_when_other_trees_come_in_between() {
     assert!(!machine.has_litter());
     let (removed, passed) = (rows.rows.keys().filter(|row| row[8] == 3).count(), rows.passed.get());
     assert!(passed < 2 * removed, "{passed} rows were passed over to remove {removed}");
+}
+
+#[test]
+fn a_small_tree_is_removed_unread() {
+    let mut rows = Heavy::default();
+    let mut machine = Machine::create(GROUP, GENERATION, &mut rows, &genesis(0..BUCKETS));
+    let push = words(&format!("RPUSH job {}", ["0123456789012345678901234567890"; 200].join(" ")));
+    // The first finds out what is listed in its bucket.
+    for passed_max in [1, 0, 0] {
+        for commands in [&[push.clone()][..], &[del("job")], &[]] {
+            let mut entry = EntryBuilder::new(UnixMillis(START)).of_level(LEVEL_NEWEST);
+            commands.iter().for_each(|command| entry.push(command, None));
+            machine.apply(&mut rows, machine.applied().next(), &entry.finish()).expect("applied");
+        }
+        assert!(rows.passed.take() <= passed_max && !machine.has_litter());
+        assert!(rows.rows.iter().all(|(row, value)| row[8] != 3 || value.is_none()));
+    }
+    assert!(machine.forgotten_bytes() > 3 * 200 * 31);
 }
 
 #[test]
