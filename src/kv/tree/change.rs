@@ -21,6 +21,8 @@ const APART_BYTES: usize = 64 * 1024;
 /// From this one on neighbours, which may be large, are left alone: a node that grows looks for none to join, and a new
 /// element does not go into a leaf from which it would be cut off again.
 const NEIGHBOURS_LEVEL: u32 = 31;
+/// And a node that is emptied counts as so many bytes that have changed: its row has yet to be removed.
+const EMPTIED_BYTES: usize = 64;
 
 /// What is done at a place.
 enum Change<'a> {
@@ -307,6 +309,9 @@ impl Work<'_, '_> {
         let mut entries = Vec::new();
         if below.len() <= BEGIN {
             self.trunk.drop(own.number);
+            if self.nodes.level() >= NEIGHBOURS_LEVEL {
+                self.nodes.changed(EMPTIED_BYTES);
+            }
         } else if below.len() > NODE_BYTES_MAX && has_halves(below, self.least(below)) {
             let mut parts = pieces(below, self.cut, NODE_BYTES_MAX, self.least(below)).into_iter();
             let first = parts.next().ok_or(DamagedRow("collections"))?;

@@ -58,6 +58,20 @@ fn a_list_is_written_once_among_transactions_scripts_and_other_keys() {
 }
 
 #[test]
+fn a_large_trim_is_not_left_for_another_client_to_write() {
+    let puts = |between: &[Command]| {
+        let (mut replica, push) = (Replica::new(), format!(" {:0600}", 0).repeat(1_000));
+        let push = command(&format!("RPUSH list{push}"));
+        (0..30).for_each(|_| drop(replica.run_at(LEVEL_NEWEST, &push)));
+        replica.rows.puts = 0;
+        let (trim, push) = ([command("LTRIM list 20000 -1")], [command("LPUSH list a")]);
+        entry(&mut replica, LEVEL_NEWEST, &[&trim, between, &push]);
+        replica.rows.puts
+    };
+    assert!(puts(&[command("EVAL return 0")]) > puts(&[command("SCARD other")]));
+}
+
+#[test]
 fn a_watch_sees_what_is_not_written_yet() {
     let mut replica = Replica::new();
     let watch = Command::Watch { keys: vec![b("list")] };
