@@ -52,9 +52,7 @@ impl Reads {
     #[must_use]
     pub(super) fn need_expiry(&self) -> bool {
         // A client that waits is only told when to try.
-        let answers =
-            |read: &&ConfirmedRead| !matches!(read.work, Work::Await(_) | Work::Forget(_));
-        self.gathered.iter().filter(answers).any(|read| read.unless_due.is_none())
+        self.gathered.iter().any(|read| read.unless_due.is_none() && !is_of_waiting(read))
     }
 
     /// Whether anything waits to be given to the core.
@@ -69,10 +67,14 @@ impl Reads {
         !self.asked.is_empty()
     }
 
-    /// What was gathered, which need not be given to the core.
+    /// What was gathered and need not be given to the core. Clients that wait stay behind earlier ones.
     pub(super) fn take_gathered(&mut self) -> Vec<ConfirmedRead> {
-        self.units -= self.gathered.len();
-        std::mem::take(&mut self.gathered)
+        let mut taken = std::mem::take(&mut self.gathered);
+        if self.are_asked() || !self.confirmed.is_empty() {
+            self.gathered.extend(taken.extract_if(.., |read| is_of_waiting(read)));
+        }
+        self.units -= taken.len();
+        taken
     }
 
     /// Names what was gathered, to be given to the core. What has to wait for an expiry is not answered
@@ -180,6 +182,10 @@ impl Reads {
             }),
         );
     }
+}
+
+fn is_of_waiting(read: &ConfirmedRead) -> bool {
+    matches!(read.work, Work::Await(_) | Work::Forget(_))
 }
 
 #[cfg(test)]

@@ -163,7 +163,8 @@ impl Command {
             | Self::Touch { .. }
             | Self::Type { .. }
             | Self::Describe { .. }
-            | Self::Ttl { .. } => true,
+            | Self::Ttl { .. }
+            | Self::Script(ScriptCommand::Exists(_)) => true,
             // The patterns of SORT stand for keys.
             Self::Words(words) | Self::Within { words, .. } => {
                 !matches!(words.spec().name, "sort" | "sort_ro")

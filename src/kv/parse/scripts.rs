@@ -6,8 +6,7 @@ use super::parts::fitting;
 use crate::kv::functions::{FunctionCommand, Policy};
 use crate::kv::script::library;
 use crate::kv::spec::{Name, help};
-use crate::kv::{Command, Digest, Eval, Prepared, Reply, ReplyError, ScriptCommand};
-use crate::lua::Grammar;
+use crate::kv::{Command, Digest, Eval, Reply, ReplyError, ScriptCommand};
 use bytes::Bytes;
 
 /// What no script is called, so that nobody knows it.
@@ -53,10 +52,8 @@ pub(super) fn parse(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
 fn script(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
     let name = found.subcommand.map_or("", |subcommand| subcommand.name);
     let command = match (name, &arguments[arguments.len().min(2)..]) {
-        ("load", [text]) => {
-            Prepared::new(text, Grammar::Full)?;
-            ScriptCommand::Load(text.clone())
-        }
+        // Only a group that does not know the text reads it: some clients load it with every request.
+        ("load", [text]) => ScriptCommand::Load(text.clone()),
         ("exists", names) => {
             let names = names.iter().map(|name| Digest::parse(name).unwrap_or(NOBODY));
             ScriptCommand::Exists(names.collect())

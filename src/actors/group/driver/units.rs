@@ -266,7 +266,7 @@ impl Driver {
     }
 
     /// Hands what was gathered over at once, if a quorum's word is still good and nothing has to be waited
-    /// for. The answers are prepared elsewhere, so whether it still is good is asked again there.
+    /// for; whether that was all. The answers are prepared elsewhere, so whether it still is good is asked again there.
     ///
     /// Not while the disk is slow: who may lose the lead at any moment had better ask. Nor for a while after a lease
     /// was too short for its reads.
@@ -282,8 +282,8 @@ impl Driver {
         out.leased += reads.len() as u64;
         let clock = self.time(now).unwrap_or_default();
         let until = Some(MonoMillis(read.until()));
-        out.apply.push(ApplyItem::Reads { reads, clock, until });
-        true
+        out.apply.extend((!reads.is_empty()).then_some(ApplyItem::Reads { reads, clock, until }));
+        !self.reads.has_gathered()
     }
 
     pub(super) fn refuse_queued(&mut self, refusal: Refusal, out: &mut Effects) {

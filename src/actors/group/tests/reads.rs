@@ -4,7 +4,7 @@ use super::{Bench, FRIEND, GROUP, ME, get, set};
 use crate::actors::group::event::Event;
 use crate::actors::liveness::{Health, PeerHealth};
 use crate::ids::{Era, Incarnation, Index, NodeId, Term};
-use crate::kv::{Command, Words};
+use crate::kv::{Command, ScriptCommand, Words};
 use crate::net::message::{Ask, Unit, UnitId, Witness, Work};
 use crate::raft::{self, Membership, Message, MessageBody, Role};
 use std::sync::Arc;
@@ -166,6 +166,7 @@ fn a_read_waits_for_the_expiry_of_other_keys_only_if_it_may_look_at_them() {
     for (command, waits) in [
         (get(), false),
         (together(words("HGETALL k")), false),
+        (Command::Script(ScriptCommand::Exists(Vec::new())), false),
         (Command::DbSize, true),
         (together(words("SORT_RO k BY weight:*")), true),
     ] {
@@ -178,6 +179,20 @@ fn a_read_waits_for_the_expiry_of_other_keys_only_if_it_may_look_at_them() {
         bench.witness([work, read()]);
         assert_eq!(bench.reads.len(), 1, "behind {command:?}");
     }
+}
+
+#[test]
+fn a_lease_lets_reads_of_keys_overtake_but_no_client_that_waits() {
+    let lease = Some(raft::Lease { millis: 600 });
+    let mut bench = Bench::with(lease, Membership::of_voters([ME, FRIEND, NodeId(3)]));
+    (0..4).for_each(|_| bench.handle(Event::Tick));
+    (bench.friend, bench.are_due) = (false, false);
+    bench.let_a_key_come_due();
+    bench.send(1, Command::DbSize);
+    bench.witness([Work::Forget(Vec::new())]);
+    assert!(bench.reads.is_empty());
+    bench.send(2, get());
+    assert!(matches!(bench.reads[..], [Some(_)]));
 }
 
 #[test]
