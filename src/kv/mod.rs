@@ -54,7 +54,8 @@ pub use events::{EventClasses, Interest, KeyEvent, Notices};
 pub use hash::{HASH_BITS, key_hash};
 pub use machine::{
     ApplyError, Cut, DamagedRow, FLUSHED_MAX, FORESEEN_COMMANDS, Finding, Genesis, Machine,
-    MachineStats, Moment, OpenError, PageError, Programs, Rehearsal, Saved, StateDigest,
+    MachineStats, Moment, OpenError, POSTPONING_LEVEL, PageError, Programs, Rehearsal, Saved,
+    StateDigest,
 };
 pub use pubsub::{News, Question, SAID_LEVEL, Said, Topic};
 pub use reply::{Redirect, Reply, ReplyError};

@@ -144,3 +144,23 @@ fn reads_behind_a_long_reply_go_together() {
     let info = client.line("INFO commandstats").text();
     assert!(info.contains(&format!("cmdstat_sismember:calls={READS},")), "{info}");
 }
+
+#[test]
+fn transactions_that_only_read_go_with_the_writes_and_ranges_before_them() {
+    let cluster = Cluster::start_plain(gate::half());
+    let mut client = cluster.client(2);
+    let round = |at| format!("HSET h f {at}\r\nHVALS h\r\nMULTI\r\nHGET h f\r\nEXEC\r\n");
+    let entries = entries_of(&cluster, || {
+        client
+            .send(String::from_iter((0..TRANSACTIONS).map(round)).as_bytes())
+            .expect("it is taken");
+        for at in 0..TRANSACTIONS {
+            let [_, range, _, _, exec] = [(); 5].map(|()| client.read().expect("a reply"));
+            assert_eq!(
+                [range, exec].map(|it| it.items()[0].text()),
+                [(); 2].map(|()| at.to_string())
+            );
+        }
+    });
+    assert!(entries < TRANSACTIONS / 2, "{entries} entries");
+}

@@ -20,7 +20,7 @@ use super::values::{ValueSize, strings_of, values_of};
 use crate::actors::router::{Recall, Router, Target};
 use crate::ids::{Bucket, GroupId};
 use crate::kv::parse::Split;
-use crate::kv::{Command, Reply};
+use crate::kv::{Command, POSTPONING_LEVEL, Reply};
 use crate::limits;
 use crate::net::message::{Ask, UnitId};
 use answers::UnitReplies;
@@ -55,6 +55,7 @@ struct Draft {
     target: Target,
     asks: Vec<Ask>,
     bytes: usize,
+    has_write: bool,
 }
 
 /// See the module's first lines.
@@ -177,8 +178,10 @@ impl Turn {
     ) -> Result<(), Command> {
         let values = values_of(&command);
         // It would not be repeated, and so might see less than a read before it that is.
-        let lags =
-            self.is_brief && matches!(command, Command::Together { .. }) && !command.is_write();
+        let lags = self.is_brief
+            && matches!(command, Command::Together { .. })
+            && !command.is_write()
+            && !self.is_logged(router);
         if self.sealed || lags || !self.has_room_for(values) {
             return Err(command);
         }
@@ -269,6 +272,11 @@ impl Turn {
         self.units.iter().all(|unit| unit.target == target && router.do_buckets_stay())
     }
 
+    /// Whether all of it goes through one log, where what stands behind a reply that is too large is postponed.
+    fn is_logged(&self, router: &Router) -> bool {
+        matches!(&self.units[..], [unit] if unit.has_write) && router.level() >= POSTPONING_LEVEL
+    }
+
     fn has_room_for(&self, values: usize) -> bool {
         self.values == 0 || self.values + values <= self.values_max
     }
@@ -280,13 +288,15 @@ impl Turn {
     fn begin(&mut self, target: Target) -> usize {
         // Mostly all commands go to one group.
         let expected = if self.units.is_empty() { self.origins.capacity() } else { 0 };
-        self.units.push(Draft { target, asks: Vec::with_capacity(expected), bytes: 0 });
+        let asks = Vec::with_capacity(expected);
+        self.units.push(Draft { target, asks, bytes: 0, has_write: false });
         self.last_writes.push(0);
         self.units.len() - 1
     }
 
     fn push(&mut self, unit: usize, command: Command, bytes: usize) {
         if command.is_write() {
+            self.units[unit].has_write = true;
             let target = self.units[unit].target;
             let same =
                 self.units.iter().zip(&mut self.last_writes).filter(|(it, _)| it.target == target);

@@ -89,6 +89,7 @@ pub use digest::StateDigest;
 pub use dispatch::FLUSHED_MAX;
 pub use fault::{ApplyError, DamagedRow, OpenError, PageError};
 pub use foresight::FORESEEN_COMMANDS;
+pub use postponing::POSTPONING_LEVEL;
 pub use rehearsal::{Finding, Rehearsal};
 pub use saving::{Cut, Saved};
 pub use state::{Genesis, Machine, MachineStats, Moment, Programs};

@@ -12,8 +12,8 @@ use crate::kv::command::Command;
 use crate::kv::reply::{Reply, ReplyError};
 use std::mem::{Discriminant, discriminant};
 
-/// From this feature level on.
-const POSTPONING_LEVEL: u32 = 30;
+/// The first feature level at which the rest of a pipeline is postponed.
+pub const POSTPONING_LEVEL: u32 = 30;
 
 /// How far the present unit is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
