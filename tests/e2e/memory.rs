@@ -325,4 +325,11 @@ fn small_nodes_bear_many_clients_that_list_all_keys() {
         });
         small.check(&format!("{CLIENTS} times 20 MB for {command}"));
     }
+    writer.line("MULTI");
+    (0..6).for_each(|_| _ = writer.line(&format!("CLUSTER GETKEYSINSLOT {slot} {KEYS}")));
+    writer.line("CLIENT SETNAME last");
+    let replies = writer.line("EXEC");
+    let [lists @ .., _, refused, named] = replies.items() else { panic!("too few replies") };
+    assert!(lists.iter().map(|list| list.items().len()).eq([KEYS; 4]));
+    assert!(refused.is_error() && refused.text().contains("too large") && named.is_ok());
 }

@@ -10,6 +10,9 @@ use crate::limits;
 use bytes::Bytes;
 use tokio::io::{AsyncRead, AsyncWrite};
 
+/// A reply that only says that something is done is no longer.
+const SHORT_BYTES_MAX: usize = 256;
+
 impl Connection {
     /// Queues a command between MULTI and EXEC.
     pub(super) fn queue(&mut self, parsed: Result<Parsed, ReplyError>) -> Reply {
@@ -75,17 +78,25 @@ impl Connection {
     /// Carries out what a transaction asks for besides its keys. Messages in a row go round the nodes together.
     async fn follow(&mut self, form: &Form) -> Vec<Reply> {
         let (mut replies, mut rounds) = (Vec::new(), Vec::new());
-        let mut all = form.later().cloned().peekable();
+        let (mut all, mut bytes) = (form.later().cloned().peekable(), 0);
+        // All are in memory until the last is done, and a few words can ask for a list of keys or clients.
+        let mut bounded = |reply: Reply| {
+            if bytes > limits::FRAME_BYTES_MAX && reply.bytes() > SHORT_BYTES_MAX {
+                return ReplyError::reply_too_large().into();
+            }
+            bytes += reply.bytes();
+            reply
+        };
         while let Some(what) = all.next() {
             match what {
                 Later::News(news) => self.publish(news, &mut rounds).await,
                 Later::Server(command) => {
                     let run = server::run(&self.caller, command, &mut self.answers);
-                    replies.push(Box::pin(run).await);
+                    replies.push(bounded(Box::pin(run).await));
                     self.follow_policy();
                 }
                 Later::Connection(command) => {
-                    replies.push(self.connection(command).await.unwrap_or(Reply::Nil));
+                    replies.push(bounded(self.connection(command).await.unwrap_or(Reply::Nil)));
                 }
             }
             if rounds.len() >= limits::PIPELINE_COMMANDS_MAX
