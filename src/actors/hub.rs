@@ -4,6 +4,7 @@
 //! order of their group's log. Who does not take them is let go, so that a slow client costs a bounded amount of
 //! memory, and so do all together.
 
+use super::brake::Brake;
 use super::bridges::Bridges;
 use super::dates::Dates;
 use super::ear::{Ear, Heard, Kept};
@@ -36,6 +37,7 @@ pub(crate) struct Hub {
     /// Questions to other nodes, by number: who waits for the answers.
     asked: Mutex<BTreeMap<u64, Answers>>,
     tardy: Mutex<Tardy>,
+    brake: Mutex<Brake>,
     bridges: Mutex<Bridges>,
     dates: Dates,
     /// Before this nobody has listened here.
@@ -56,6 +58,7 @@ impl Hub {
             last: AtomicU64::default(),
             asked: Mutex::default(),
             tardy: Mutex::default(),
+            brake: Mutex::default(),
             bridges: Mutex::new(Bridges::new(getrandom::u64().unwrap_or_default())),
             dates: Dates::default(),
             met: OnceLock::new(),
@@ -194,9 +197,22 @@ impl Hub {
     /// A peer has answered.
     pub(crate) fn heard(&self, from: NodeId, number: u64, tally: Tally, now: MonoMillis) {
         self.tardy().heard(from, number, now);
+        // The probes of bridges have no number of these.
+        if number < self.last.load(Relaxed) {
+            self.brake().heard(from, number, now);
+        }
         if let Some(asker) = self.asked().get(&number) {
             let _ = asker.send((from, tally));
         }
+    }
+
+    /// Whether a peer has so many messages yet to give out that no more should be sent.
+    pub(super) fn is_ahead(&self, now: MonoMillis) -> bool {
+        self.brake().holds(self.last.load(Relaxed), now)
+    }
+
+    fn brake(&self) -> MutexGuard<'_, Brake> {
+        self.brake.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Nodes that have not answered lately.

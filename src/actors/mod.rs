@@ -8,6 +8,7 @@
 pub mod apply;
 mod beat;
 pub mod board;
+mod brake;
 mod bridges;
 mod bridging;
 mod bulletins;

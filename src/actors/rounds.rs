@@ -26,11 +26,11 @@ const MEETING_LOOK: Duration = Duration::from_millis(20);
 /// Between two looks for room.
 const LOOK: Duration = Duration::from_millis(1);
 
-/// Publishers that are faster than a link wait, and leave half of it to others.
+/// Publishers that are faster than a link wait, and leave half of it to others. So do those that are faster than a peer.
 pub(super) async fn await_room(shared: &Shared, patience: Duration) {
     let is_crowded = || shared.peers.crowded().iter().any(|it| !shared.health().is_lost(*it));
     let began = tokio::time::Instant::now();
-    while is_crowded() && began.elapsed() < patience {
+    while (is_crowded() || shared.hub.is_ahead(shared.mono())) && began.elapsed() < patience {
         tokio::time::sleep(LOOK).await;
     }
 }
