@@ -110,3 +110,4 @@ mod users;
 mod verify;
 mod waiting;
 mod watching;
+mod workers;

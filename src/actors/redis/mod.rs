@@ -33,6 +33,7 @@ mod pause;
 mod port;
 mod redacted;
 mod registry;
+mod rota;
 mod sentinel;
 mod server;
 mod settings;

@@ -8,6 +8,7 @@ use super::entry::Entry;
 use super::kind::PortKind;
 use super::login::Login;
 use super::registry::Registry;
+use super::rota::Rota;
 use crate::actors::router::{Addresses, Router};
 use crate::actors::tallies::Counter;
 use crate::net::resp::RespVersion;
@@ -41,7 +42,11 @@ pub(crate) struct Port {
     /// Where its clients find the other nodes.
     addresses: Addresses,
     context: Arc<PortContext>,
+    rota: Arc<Rota<Handed>>,
 }
+
+/// A new connection on its way to another worker.
+type Handed = (io::Result<std::net::TcpStream>, Open);
 
 /// Binds a Redis port.
 ///
@@ -64,7 +69,8 @@ pub(crate) fn bind(
     socket.set_nonblocking(true)?;
     let random = getrandom::u64().map_err(|error| io::Error::other(error.to_string()))?;
     let context = Arc::new(PortContext::new(kind, settings, registry, random));
-    Ok(Port { listener: socket.into(), addresses: Addresses::default(), context })
+    let rota = Arc::new(Rota::new());
+    Ok(Port { listener: socket.into(), addresses: Addresses::default(), context, rota })
 }
 
 impl Port {
@@ -79,7 +85,12 @@ impl Port {
     /// When the system has no descriptor left.
     pub(crate) fn share(&self) -> io::Result<Self> {
         let (addresses, context) = (self.addresses.clone(), self.context.clone());
-        Ok(Self { listener: self.listener.try_clone()?, addresses, context })
+        Ok(Self {
+            listener: self.listener.try_clone()?,
+            addresses,
+            context,
+            rota: self.rota.clone(),
+        })
     }
 
     /// Accepts connections on this worker thread, until the node stops.
@@ -93,14 +104,18 @@ impl Port {
         let router = router.published_at(self.addresses);
         let local = self.listener.local_addr()?;
         let listener = tokio::net::TcpListener::from_std(self.listener)?;
-        let mut failing = false;
+        let (mut failing, (own, mut handed)) = (false, self.rota.join());
         let mut guest = router.shared().closing.doors.listen();
         loop {
             let accepted = tokio::select! {
                 // Whoever has connected already is let in.
                 biased;
+                Some(one) = handed.recv() => {
+                    take_over(one, &router);
+                    continue;
+                }
                 accepted = listener.accept() => accepted,
-                () = guest.told_to_go() => return Ok(()),
+                () = guest.told_to_go() => break,
             };
             let (stream, address) = match accepted {
                 Ok(accepted) => accepted,
@@ -122,33 +137,54 @@ impl Port {
                 refuse(stream, self.context.settings.tls.is_some());
                 continue;
             };
-            let (context, router) = (self.context.clone(), router.clone());
-            tokio::task::spawn_local(turnstile::in_turn(Box::pin(async move {
-                let open = Open::new(context.clone(), entry.clone());
-                let version = RespVersion::Resp2;
-                let login = Login::new(
-                    router.shared().policies.current(),
-                    context.settings.password.clone(),
-                );
-                let caller =
-                    Caller { port: context.clone(), router, entry, login, database: 0, version };
-                let mut connection = Connection::new(caller);
-                let ended = match &context.settings.tls {
-                    None => run(&mut connection, stream).await,
-                    Some(tls) => {
-                        match in_time(HANDSHAKE_TIMEOUT, &open.entry, tls.accept(stream)).await {
-                            Ok(stream) => run(&mut connection, stream).await,
-                            Err(error) => Err(context.handshake_failed(address, error)),
-                        }
+            let open = Open::new(self.context.clone(), entry);
+            match self.rota.next_but(own) {
+                None => converse(stream, open, &router),
+                Some(other) => {
+                    // A worker that has ended takes none.
+                    if let Err(back) = other.send((stream.into_std(), open)) {
+                        take_over(back.0, &router);
                     }
-                };
-                if let Err(error) = ended {
-                    tracing::debug!(%address, "client connection ended: {error}");
                 }
-                drop(open);
-            })));
+            }
         }
+        handed.close();
+        while let Some(one) = handed.recv().await {
+            take_over(one, &router);
+        }
+        Ok(())
     }
+}
+
+fn take_over((stream, open): Handed, router: &Router) {
+    match stream.and_then(tokio::net::TcpStream::from_std) {
+        Ok(stream) => converse(stream, open, router),
+        Err(error) => tracing::warn!(client = %open.entry.address, "cannot be served: {error}"),
+    }
+}
+
+/// Serves a connection on this thread.
+fn converse(stream: tokio::net::TcpStream, open: Open, router: &Router) {
+    let router = router.clone();
+    tokio::task::spawn_local(turnstile::in_turn(Box::pin(async move {
+        let (context, address) = (&open.context, open.entry.address);
+        let login =
+            Login::new(router.shared().policies.current(), context.settings.password.clone());
+        let (port, entry, version) = (context.clone(), open.entry.clone(), RespVersion::Resp2);
+        let mut connection =
+            Connection::new(Caller { port, router, entry, login, database: 0, version });
+        let ended = match &context.settings.tls {
+            None => run(&mut connection, stream).await,
+            Some(tls) => match in_time(HANDSHAKE_TIMEOUT, &open.entry, tls.accept(stream)).await {
+                Ok(stream) => run(&mut connection, stream).await,
+                Err(error) => Err(context.handshake_failed(address, error)),
+            },
+        };
+        if let Err(error) = ended {
+            tracing::debug!(%address, "client connection ended: {error}");
+        }
+        drop(open);
+    })));
 }
 
 /// Tells a client that there are too many, as Redis does: with its words, and without any to those who
