@@ -177,19 +177,19 @@ impl Turn {
         command: Command,
     ) -> Result<(), Command> {
         let values = values_of(&command);
-        // It would not be repeated, and so might see less than a read before it that is.
-        let lags = self.is_brief
-            && matches!(command, Command::Together { .. })
-            && !command.is_write()
-            && !self.is_logged(router);
-        if self.sealed || lags || !self.has_room_for(values) {
+        if self.sealed || !self.has_room_for(values) {
             return Err(command);
         }
         let Some(target) = self.routed(router, || target_of(router, bucket)) else {
             return Err(command);
         };
+        // It would not be repeated, and so might see less than a read before it that is.
+        let lags = self.is_brief
+            && matches!(command, Command::Together { .. })
+            && !command.is_write()
+            && !self.is_logged(router, target);
         let is_ordered = self.is_ordered || publishes(&command);
-        if is_ordered && !self.keeps_order(router, target) {
+        if lags || is_ordered && !self.keeps_order(router, target) {
             return Err(command);
         }
         let bytes = Ask::bytes_of(&command);
@@ -272,9 +272,10 @@ impl Turn {
         self.units.iter().all(|unit| unit.target == target && router.do_buckets_stay())
     }
 
-    /// Whether all of it goes through one log, where what stands behind a reply that is too large is postponed.
-    fn is_logged(&self, router: &Router) -> bool {
-        matches!(&self.units[..], [unit] if unit.has_write) && router.level() >= POSTPONING_LEVEL
+    /// Whether all of it goes through this target's log, where what stands behind a reply that is too large is postponed.
+    fn is_logged(&self, router: &Router, target: Target) -> bool {
+        matches!(&self.units[..], [unit] if unit.has_write && unit.target == target)
+            && router.level() >= POSTPONING_LEVEL
     }
 
     fn has_room_for(&self, values: usize) -> bool {

@@ -9,7 +9,7 @@ use crate::actors::rounds::Round;
 use crate::actors::router::{Mode, Router, Settled, Target, Ticket, trouble_reply};
 use crate::codec;
 use crate::ids::NodeId;
-use crate::kv::{Reply, ReplyError};
+use crate::kv::{Command, Reply, ReplyError};
 use crate::net::message::{Ask, Outcome, Refusal, UnitId, Work};
 
 impl Turn {
@@ -194,11 +194,12 @@ impl UnitReplies {
     async fn resume(&mut self, router: &Router, given_up: impl Future<Output = ()>) {
         let replies = self.replies.as_mut_slice();
         let first = replies.iter().position(Reply::is_postponed).unwrap_or(0);
-        let asks = Vec::from_iter(replies[first..].iter_mut().map_while(|reply| {
+        let mut asks = Vec::from_iter(replies[first..].iter().map_while(|reply| {
             let Reply::Postponed { command } = reply else { return None };
-            let command = command.take().and_then(|it| codec::decode(&it).ok());
+            let command = command.as_ref().and_then(|it| codec::decode(it).ok());
             Some(Ask { command: command.expect("the router has given it back"), session: None })
         }));
+        asks.truncate(going_together(&asks));
         let (count, unit) = (asks.len(), (self.target, Work::Keys(asks)));
         let ticket = router.submit_as(UnitId::yielding, [unit], Mode::Anywhere);
         let answered =
@@ -206,6 +207,15 @@ impl UnitReplies {
         replies[first..].iter_mut().zip(answered).for_each(|(reply, new)| *reply = new);
         self.undone = undone(replies);
     }
+}
+
+/// How many of these may be one unit. Without a write nothing of it is postponed, and a transaction would not be
+/// repeated with a range before it that is too large.
+fn going_together(asks: &[Ask]) -> usize {
+    let mut behind =
+        asks.iter().enumerate().skip_while(|(_, it)| !matches!(it.command, Command::Words(_)));
+    let lagging = behind.find(|(_, it)| matches!(it.command, Command::Together { .. }));
+    lagging.filter(|_| !asks.iter().any(|it| it.command.is_write())).map_or(asks.len(), |it| it.0)
 }
 
 /// See [`UnitReplies::undone`]. Where none is postponed, such an error may be that of a script which has written.
@@ -231,7 +241,19 @@ mod tests {
     use super::super::tests::{append, router, turn};
     use super::*;
     use crate::ids::Bucket;
-    use crate::kv::Command;
+    use crate::kv::Words;
+
+    #[test]
+    fn a_postponed_transaction_does_not_go_with_a_range_before_it_unless_through_the_log() {
+        let range = || Command::Words(Words::of_line("HVALS large"));
+        let exec = || Command::Together { watched: Vec::new(), commands: vec![range()] };
+        let count = |commands: Vec<Command>| {
+            let asks = commands.into_iter().map(|command| Ask { command, session: None });
+            going_together(&Vec::from_iter(asks))
+        };
+        assert_eq!(count(vec![exec(), exec(), range(), exec(), range()]), 3);
+        assert_eq!(count(vec![range(), exec(), append(1)]), 3);
+    }
 
     #[test]
     fn a_read_is_repeated_before_a_postponed_write_whatever_became_of_later_ones() {
