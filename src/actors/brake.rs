@@ -2,7 +2,7 @@
 //!
 //! A peer gives messages out in their order, and the answers to its own clients' commands come to it behind them. So it
 //! is sent no more unanswered ones than it has lately answered. One that is only far away answers ever more; one that
-//! does not answer at all holds up nobody.
+//! has not answered for a period holds up nobody.
 
 use crate::ids::NodeId;
 use crate::time::MonoMillis;

@@ -198,7 +198,7 @@ impl Hub {
     pub(crate) fn heard(&self, from: NodeId, number: u64, tally: Tally, now: MonoMillis) {
         self.tardy().heard(from, number, now);
         // The probes of bridges have no number of these.
-        if number < self.last.load(Relaxed) {
+        if number < self.next_number() {
             self.brake().heard(from, number, now);
         }
         if let Some(asker) = self.asked().get(&number) {
@@ -206,12 +206,13 @@ impl Hub {
         }
     }
 
-    /// Whether a peer has so many messages yet to give out that no more should be sent.
-    pub(super) fn is_ahead(&self, now: MonoMillis) -> bool {
-        self.brake().holds(self.last.load(Relaxed), now)
+    /// The number of the next question.
+    pub(super) fn next_number(&self) -> u64 {
+        self.last.load(Relaxed)
     }
 
-    fn brake(&self) -> MutexGuard<'_, Brake> {
+    /// How far peers are with giving messages out.
+    pub(super) fn brake(&self) -> MutexGuard<'_, Brake> {
         self.brake.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -29,8 +29,11 @@ const LOOK: Duration = Duration::from_millis(1);
 /// Publishers that are faster than a link wait, and leave half of it to others. So do those that are faster than a peer.
 pub(super) async fn await_room(shared: &Shared, patience: Duration) {
     let is_crowded = || shared.peers.crowded().iter().any(|it| !shared.health().is_lost(*it));
+    // Each waits for what was before it, or a pipeline would take every place that comes free.
+    let number = shared.hub.next_number();
+    let is_ahead = || shared.hub.brake().holds(number, shared.mono());
     let began = tokio::time::Instant::now();
-    while (is_crowded() || shared.hub.is_ahead(shared.mono())) && began.elapsed() < patience {
+    while (is_crowded() || is_ahead()) && began.elapsed() < patience {
         tokio::time::sleep(LOOK).await;
     }
 }
