@@ -122,9 +122,7 @@ impl Prepared {
     /// # Errors
     /// When it is none.
     pub fn new(text: &[u8], grammar: Grammar) -> Result<Self, ReplyError> {
-        if text.len() > SCRIPT_BYTES_MAX {
-            return Err(ReplyError::err(format!("script is larger than {SCRIPT_BYTES_MAX} bytes")));
-        }
+        check_size(text)?;
         let (mut is_read_only, mut body) = (false, text);
         if text.starts_with(SHEBANG) {
             let Some(end) = text.iter().position(|byte| *byte == b'\n') else {
@@ -140,6 +138,13 @@ impl Prepared {
         })?;
         Ok(Self { script, is_read_only, function: None })
     }
+}
+
+pub(in crate::kv) fn check_size(text: &[u8]) -> Result<(), ReplyError> {
+    if text.len() > SCRIPT_BYTES_MAX {
+        return Err(ReplyError::err(format!("script is larger than {SCRIPT_BYTES_MAX} bytes")));
+    }
+    Ok(())
 }
 
 /// Whether the first line says that the script only reads.

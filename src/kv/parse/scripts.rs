@@ -3,6 +3,7 @@
 use super::arguments::{Answer, integer, is, keys, shown};
 use super::parsed::{Parsed, Resolved};
 use super::parts::fitting;
+use crate::kv::eval::check_size;
 use crate::kv::functions::{FunctionCommand, Policy};
 use crate::kv::script::library;
 use crate::kv::spec::{Name, help};
@@ -53,7 +54,7 @@ fn script(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
     let name = found.subcommand.map_or("", |subcommand| subcommand.name);
     let command = match (name, &arguments[arguments.len().min(2)..]) {
         // Only a group that does not know the text reads it: some clients load it with every request.
-        ("load", [text]) => ScriptCommand::Load(text.clone()),
+        ("load", [text]) => check_size(text).map(|()| ScriptCommand::Load(text.clone()))?,
         ("exists", names) => {
             let names = names.iter().map(|name| Digest::parse(name).unwrap_or(NOBODY));
             ScriptCommand::Exists(names.collect())
