@@ -32,10 +32,8 @@ fn a_pool_of_connections_is_spread_over_all_workers_and_served_alike() {
             client
         }));
         let after = polled(&cluster, node);
-        // An earlier connection may have ended meanwhile.
-        let has_share =
-            |(epoll, count): (&PathBuf, &usize)| after[epoll] + 1 >= count + CLIENTS / WORKERS;
-        assert!(before.len() >= WORKERS && before.iter().all(has_share), "{before:?} {after:?}");
+        let most = before.iter().map(|(epoll, count)| after[epoll].saturating_sub(*count)).max();
+        assert_eq!(most, Some(CLIENTS / WORKERS), "{before:?} {after:?}");
         for client in &mut pool {
             client.send(b"BRPOPLPUSH jobs taken 0\r\n").expect("it is taken");
         }
