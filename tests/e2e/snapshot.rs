@@ -118,6 +118,7 @@ fn no_copy_stays_out_of_date_while_a_replica_waits_for_its_turn() {
     eventually("a part of one snapshot has come", || {
         total(&cluster, 3, "eraft_snapshot_received_bytes_total") > f64::from(4 << 20)
     });
+    assert_eq!(cluster.http_get(3, "/readyz").0, 503, "it has caught up once, but is behind again");
     for tag in tags {
         let key = format!("{tag}:0");
         let mut cache = Cache::of(&key, cluster.client(3), "");
