@@ -71,11 +71,24 @@ pub(super) fn score_at(level: u32, value: f64) -> String {
     let behind = digits.split_once('.').map_or(0, |(_, part)| part.len());
     let last = power - i32::try_from(behind).unwrap_or(0);
     let is_plain = if last >= 0 { power < behind as i32 + 8 } else { last > -7 || power.abs() < 4 };
-    if is_plain {
-        return format!("{value}");
+    match is_plain {
+        true if last < 0 => with_point(digits, power),
+        true => format!("{value}"),
+        false => format!("{digits}e{}{}", if power < 0 { '-' } else { '+' }, power.abs()),
     }
-    let sign = if power < 0 { '-' } else { '+' };
-    format!("{digits}e{sign}{}", power.abs())
+}
+
+/// A fraction without its exponent. To find the digits again would take as long as all the rest.
+fn with_point(digits: &str, power: i32) -> String {
+    let (mut text, first) = (digits.replace('.', ""), usize::from(digits.starts_with('-')));
+    match usize::try_from(power) {
+        Ok(power) => text.insert(first + power + 1, '.'),
+        Err(_) => {
+            text.insert_str(first, &"0".repeat(power.unsigned_abs() as usize));
+            text.insert(first + 1, '.');
+        }
+    }
+    text
 }
 
 /// Why two numbers have no sum.
@@ -196,6 +209,23 @@ mod tests {
         for (value, text) in cases {
             assert_eq!(score(value), text);
         }
+    }
+
+    #[test]
+    fn a_score_without_an_exponent_is_written_as_rust_does() {
+        let (mut chance, mut plain) = (crate::chance::Chance::seeded(1), 0);
+        for _ in 0..50_000 {
+            let digits = chance.below(u64::MAX) >> chance.below(64);
+            let (sign, power) = (["", "-"][chance.below(2) as usize], chance.below(24));
+            let value: f64 = format!("{sign}{}e-{power}", digits.max(1)).parse().unwrap();
+            let text = score(value);
+            if text.contains('.') && !text.contains('e') {
+                assert_eq!(text, value.to_string());
+                plain += 1;
+            }
+            assert_eq!(float(text.as_bytes()), Some(value));
+        }
+        assert!(plain > 10_000, "{plain}");
     }
 
     #[test]
