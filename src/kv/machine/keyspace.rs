@@ -83,7 +83,7 @@ impl Machine {
                     held
                 };
                 self.abandon_tree(rows, &target);
-                self.keep(rows, target, life, &held)?;
+                self.keep(rows, target.anew(), life, &held)?;
                 let is_move = split(from).0 != split(to).0;
                 let events =
                     if is_move { ["move_from", "move_to"] } else { ["rename_from", "rename_to"] };
@@ -113,7 +113,7 @@ impl Machine {
         }
         let held = self.copied(rows, held, source.bucket(), target.bucket())?;
         self.abandon_tree(rows, &target);
-        self.keep(rows, target, Life::of(&held), &held)?;
+        self.keep(rows, target.anew(), Life::of(&held), &held)?;
         self.notes.changed(Class::Generic, "copy_to", to);
         Ok(Reply::flag(true))
     }

@@ -84,6 +84,14 @@ impl Slot {
     pub(super) fn bucket(&self) -> Bucket {
         self.bucket
     }
+
+    /// For listeners it is a new key, even if it was there: Redis removes what it renames or copies over.
+    pub(super) fn anew(mut self) -> Self {
+        if self.presence == Presence::There {
+            self.presence = Presence::Absent;
+        }
+        self
+    }
 }
 
 impl Life {

@@ -228,6 +228,10 @@ fn restore(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let now = ground.time().0;
     let deadline = if options.is_instant || life == 0 { life } else { now.saturating_add(life) };
     let is_over = life > 0 && deadline <= now;
+    if entry.value().is_some() && !is_over {
+        // Redis removes it first.
+        ground.notify(Class::New, "new");
+    }
     entry.store(Some(value).filter(|_| !is_over), ground, (Class::Generic, "restore"));
     if life > 0 && !is_over {
         entry.expire(UnixMillis(deadline));

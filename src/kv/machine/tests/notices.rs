@@ -81,6 +81,19 @@ fn a_key_that_is_set_too_late_expires_and_writes_that_read_are_counted() {
 }
 
 #[test]
+fn a_key_is_new_when_another_is_renamed_copied_or_restored_over_it() {
+    let mut replica = listening();
+    for line in ["SET a v", "SET b v", "COPY a b REPLACE", "RENAME a b"] {
+        replica.run(parsed(&Vec::from_iter(line.split(' '))));
+    }
+    let Reply::Bulk(dump) = replica.run_at(LEVEL_NEWEST, &words("DUMP b")) else { panic!("none") };
+    let restore = Words::new(vec![b("RESTORE"), b("b"), b("0"), dump, b("REPLACE")]);
+    replica.run_at(LEVEL_NEWEST, &Command::Words(restore.expect("a command")));
+    let events = events_of(&replica.machine.take_notices(), "b");
+    assert_eq!(events, ["new", "set", "new", "copy_to", "new", "rename_to", "new", "restore"]);
+}
+
+#[test]
 fn a_flush_rings_all_bells_and_invalidates_where_keys_can_be() {
     for buckets in [0, 1] {
         let mut replica = Replica::with_buckets(0..buckets);
