@@ -2,7 +2,7 @@
 //!
 //! A message is brought once at most, in the order in which each publisher sent them; those of bulletins in the
 //! order of their group's log. Who does not take them is let go, so that a slow client costs a bounded amount of
-//! memory, and so do all together.
+//! memory, and so do all together. What comes while listeners are behind waits with the [porter](super::porter).
 
 use super::brake::Brake;
 use super::bridges::Bridges;

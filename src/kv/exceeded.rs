@@ -1,7 +1,7 @@
 //! How the errors begin that come of limits which Redis does not have.
 //!
 //! A transaction writes nothing behind one. It knows them by these words, since a script passes on nothing else of
-//! an error. So they are part of the replicated state machine, and stay as they are.
+//! an error. So those of [`is_one`] and [`is_of_batch`] are part of the replicated state machine, and stay as they are.
 
 pub(super) const REPLY: &str = "reply too large, ask for less at a time";
 pub(super) const VALUE: &str = "value is larger than ";
