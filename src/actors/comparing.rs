@@ -5,10 +5,10 @@ use super::metrics;
 use super::pace::{Manner, Pace};
 use super::shared::Shared;
 use super::supervision::guarded;
-use super::viewed::Viewed;
 use crate::ids::Index;
 use crate::kv::{Machine, StateDigest};
 use crate::net::message::Comparison;
+use crate::store::state::Viewed;
 use std::sync::Arc;
 
 /// A replica has come to the entry at which it is compared. What this answers has to be called with a view of it.

@@ -65,5 +65,4 @@ mod tardy;
 mod threads;
 mod trackers;
 mod uses;
-mod viewed;
 mod ways;

@@ -2,20 +2,19 @@
 //! leaves in pieces that its asker fetches one after the other.
 //!
 //! What must always hold: however slow a client is, no more than [`AHEAD_BYTES`] and a piece of its reply are in
-//! memory, besides its outline (see [`crate::kv::flow`]) and [`SORTED_BYTES`] of what is sorted; and a reader for whose
-//! pieces nobody asks any more ends, since its view keeps old rows alive.
+//! memory, besides its outline (see [`crate::kv::flow`]), what [`Viewed`] keeps, and [`SORTED_BYTES`] of what is sorted;
+//! and a reader for whose pieces nobody asks any more ends, since its view keeps old rows alive.
 
 use crate::actors::apply::{OnView, Source};
 use crate::actors::group::event::ReplyTo;
 use crate::actors::supervision::guarded;
-use crate::actors::viewed::Viewed;
 use crate::codec;
 use crate::ids::BootId;
 use crate::kv::flow::{Head, Hearer, Told};
 use crate::kv::{Machine, Reply};
 use crate::lock::locked;
 use crate::net::message::{Answer, Outcome, Piece, UnitId, Wanted};
-use crate::store::state::StateView;
+use crate::store::state::{StateView, Viewed};
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -311,7 +310,7 @@ mod tests {
     use crate::kv::flow::Shape;
     use crate::kv::{Command, EntryBuilder, Genesis, Words};
     use crate::rows::RowGeneration;
-    use crate::store::state::{ModelStore, Overlay, StateStore};
+    use crate::store::state::{Flaky, ModelStore, Overlay, StateStore};
     use crate::time::UnixMillis;
     use std::sync::mpsc::{Receiver, channel};
 
@@ -326,15 +325,18 @@ mod tests {
 
     /// A store with a list of so many elements of 1,000 bytes.
     fn store(elements: usize) -> ModelStore {
+        let element = "e".repeat(1_000);
+        store_after([words(&[&["RPUSH", "list"][..], &vec![element.as_str(); elements]].concat())])
+    }
+
+    fn store_after(commands: impl IntoIterator<Item = Words>) -> ModelStore {
         let store = ModelStore::default();
         let mut overlay = Overlay::new(Arc::new(store.clone()));
         let genesis = Genesis::of_everything();
         let mut machine = Machine::create(SOURCE.group, SOURCE.rows, &mut overlay, &genesis);
-        let element = "e".repeat(1_000);
-        let push = words(&[&["RPUSH", "list"][..], &vec![element.as_str(); elements]].concat());
         let mut entry = EntryBuilder::new(UnixMillis(1));
-        entry.push(&Command::Words(push), None);
-        machine.apply(&mut overlay, Index(1), &entry.finish()).expect("it is pushed");
+        commands.into_iter().for_each(|words| entry.push(&Command::Words(words), None));
+        machine.apply(&mut overlay, Index(1), &entry.finish()).expect("they are applied");
         machine.flush_meta(&mut overlay);
         let frozen = overlay.freeze().expect("rows");
         store.write(&[frozen.batch]).expect("a store in memory");
@@ -396,6 +398,26 @@ mod tests {
         assert!(count == 2_000 && number > 5, "{count} elements in {number} pieces");
         assert_eq!(client.ask(&store, &line, None), [Reply::Ok]);
         assert_eq!(client.piece(&store, &line, number), Piece::Gone, "nothing is kept of it");
+    }
+
+    #[test]
+    fn members_that_are_looked_up_share_their_nodes_and_a_slow_disk_is_asked_ahead() {
+        let add = |key, count| {
+            let members = Vec::from_iter((0..count).map(|at| format!("member:{at}")));
+            words(&Vec::from_iter(["SADD", key].into_iter().chain(members.iter().map(|it| &**it))))
+        };
+        let store = store_after([add("some", 2_000), add("more", 17_000)]).slow(true);
+        for line in [&["SDIFF", "some", "more"][..], &["SRANDMEMBER", "more", "-8000"]] {
+            let (flaky, client) =
+                (Flaky { store: store.clone(), ..Flaky::default() }, Client::new());
+            let (flaky, wanted) =
+                (Arc::new(flaky), Wanted { reply: 0, words: words(line), number: None });
+            assert!(Reading::new(client.readings.tell).read(SOURCE, &wanted, flaky.as_view()));
+            let asked = flaky.asked.lock().unwrap();
+            let [reads, announced] = ['r', 'a'].map(|kind| asked.matches(kind).count());
+            assert!((100..1_000).contains(&reads), "{line:?}: {reads}");
+            assert!(line[0] != "SDIFF" || announced > 20, "{announced} of {reads}");
+        }
     }
 
     #[test]

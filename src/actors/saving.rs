@@ -6,9 +6,9 @@ use super::pace::{Manner, Pace};
 use super::savings;
 use super::shared::Shared;
 use super::supervision::guarded;
-use super::viewed::Viewed;
 use crate::kv::{Cut, Machine, Saved};
 use crate::net::message::SavedPiece;
+use crate::store::state::Viewed;
 use bytes::Bytes;
 use std::time::Duration;
 

@@ -67,6 +67,17 @@ impl<'a> Gathered<'a> {
         self.heap.bytes <= self.room
     }
 
+    /// Whether elements are only counted. Who knows how many there are need not read them: see [`Gathered::of_length`].
+    pub(in crate::kv) fn only_counts(&self) -> bool {
+        self.outlet.is_some_and(Outlet::only_counts)
+    }
+
+    /// The reply, while they are only counted, as if so many had been gathered.
+    pub(in crate::kv) fn of_length(mut self, count: u64, shape: Shape) -> Answer {
+        self.heap.count = count;
+        self.reply(shape)
+    }
+
     pub(in crate::kv) fn len(&self) -> u64 {
         self.heap.count
     }

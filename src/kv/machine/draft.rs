@@ -58,6 +58,8 @@ struct Here<'a, R> {
     effort: &'a Effort,
     level: u32,
     outlet: Option<&'a dyn Outlet>,
+    /// See [`Machine::on_wait`].
+    on_wait: Option<&'a dyn Fn()>,
     /// The key's data row, if anybody listens to events.
     row: Option<Vec<u8>>,
     events: RefCell<Vec<RowEvent>>,
@@ -79,6 +81,12 @@ impl<R: Rows> Nodes for Here<'_, R> {
         }
         let work = if self.level < STEPLESS_LEVEL { self.work } else { self.entry_work };
         work.update(|steps| steps.saturating_add(NODE_STEPS));
+        if let Some(on_wait) = self.on_wait
+            && self.rows.waits_for_disk()
+            && !self.rows.is_at_hand(&self.layout.part(self.home.0, self.home.1, tree, number))
+        {
+            on_wait();
+        }
         self.peek(tree, number)
     }
 
@@ -231,7 +239,9 @@ impl Machine {
         budget: &Budget,
         outlet: Option<&dyn Outlet>,
     ) -> Answer {
-        let ground = self.ground(rows, (Bucket(0), Epoch(0)), time, budget, outlet);
+        let on_wait = self.on_wait(rows, words);
+        let mut ground = self.ground(rows, (Bucket(0), Epoch(0)), time, budget, outlet);
+        ground.on_wait = on_wait.as_ref().map(|it| it as _);
         let lookups = if words.is_write() || desk.is_rehearsal { 0 } else { words.keys().count() };
         let (random, rings) = (words.random(), words.may_end_waits());
         let mut draft = Draft { machine: self, rows, desk, random, lookups, rings, ground };
@@ -310,6 +320,7 @@ impl Machine {
             effort: &self.effort,
             level: budget.level(),
             outlet,
+            on_wait: None,
             row: None,
             events: RefCell::default(),
             grown: Cell::new(0),

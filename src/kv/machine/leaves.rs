@@ -8,9 +8,10 @@ use crate::kv::Words;
 use crate::kv::hash::key_hash;
 use crate::kv::keys::{Collection, Kind};
 use crate::kv::tree::follow;
-use crate::kv::types::named;
+use crate::kv::types::{Named, named};
 use crate::rows::{PartKey, Rows};
 use bytes::Bytes;
+use std::cell::Cell;
 
 /// Fewer elements gain less than it costs to look for them twice.
 const ELEMENTS_MIN: usize = 4;
@@ -18,6 +19,8 @@ const ELEMENTS_MIN: usize = 4;
 const ELEMENTS_MAX: usize = 128;
 /// The same for the cache of rows, while they come from the disk.
 const SLOW_ELEMENTS_MAX: usize = 2_048;
+/// A command of fewer words waits for little.
+const WIDE_WORDS_MIN: usize = 10;
 /// A longer name takes longer to hash than to wait for.
 const NAME_BYTES_MAX: usize = 256;
 
@@ -30,9 +33,28 @@ impl Machine {
         let is_slow = rows.waits_for_disk();
         // From the disk, `scouting` was a fifth quicker for commands that name one element.
         let commands = commands.filter(|words| !is_slow || named(words).nth(1).is_some());
-        let elements = commands.flat_map(|words| named(words).map(|it| (&words.as_slice()[1], it)));
         let most = if is_slow { SLOW_ELEMENTS_MAX } else { ELEMENTS_MAX };
-        let mut elements = Vec::from_iter(elements.take(most));
+        self.foresee_elements(rows, commands.flat_map(elements_of).take(most));
+    }
+
+    /// For a command to call whenever it is about to wait for the disk, if it names many elements: each time the next of
+    /// them are foreseen. It may be the first that waits, one of a script, or longer than what was foreseen.
+    pub(super) fn on_wait(&self, rows: &impl Rows, words: &Words) -> Option<impl Fn()> {
+        let first = Cell::new(0);
+        (words.as_slice().len() >= WIDE_WORDS_MIN).then_some(move || {
+            let first = first.replace(first.get() + SLOW_ELEMENTS_MAX);
+            if first < words.as_slice().len() {
+                self.foresee_elements(rows, elements_of(words).skip(first).take(SLOW_ELEMENTS_MAX));
+            }
+        })
+    }
+
+    fn foresee_elements<'a>(
+        &self,
+        rows: &impl Rows,
+        elements: impl Iterator<Item = (&'a Bytes, Named<'a>)>,
+    ) {
+        let mut elements = Vec::from_iter(elements);
         elements.retain(|(key, element)| key.len().max(element.name.len()) <= NAME_BYTES_MAX);
         if elements.len() < ELEMENTS_MIN {
             return;
@@ -75,4 +97,9 @@ impl Machine {
         let held = held.and_then(|held| held.collection()).ok()??;
         Some((self.layout.part(bucket, epoch, held.trunk().id, 0), held))
     }
+}
+
+/// Each with its key.
+fn elements_of(words: &Words) -> impl Iterator<Item = (&Bytes, Named<'_>)> {
+    named(words).map(|element| (&words.as_slice()[1], element))
 }

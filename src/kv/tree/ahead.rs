@@ -2,16 +2,40 @@
 //! effort: replicas differ in it, and nothing depends on it but speed.
 
 use super::cells::{Cell, INNER};
+use super::page::Page;
+use super::search::child_at;
 use super::{LEVELS_MAX, Reader};
+
+/// The leaves of so many elements are asked for at a time, by who has more.
+pub(in crate::kv) const FORESEEN_ELEMENTS: usize = 64;
 
 impl Reader<'_> {
     /// These keys are sought next.
-    pub(in crate::kv) fn foresee(self, keys: impl ExactSizeIterator<Item = Vec<u8>>) {
-        if keys.len() < 2 || self.tree.is_lone() || !self.nodes.waits_for_disk() {
+    pub(in crate::kv) fn foresee(self, keys: impl Iterator<Item: AsRef<[u8]>>) {
+        self.foresee_ways(keys, |page, key| Some(page.child_of(key.as_ref())?.number));
+    }
+
+    /// The elements at these places are.
+    pub(in crate::kv) fn foresee_places(self, places: &[u64]) {
+        let ways = places.iter().map(|place| (*place, self.len()));
+        self.foresee_ways(ways, |page, (place, among)| {
+            let (child, within) = child_at(page, *place, *among)?;
+            (*place, *among) = (within, child.count);
+            Some(child.number)
+        });
+    }
+
+    /// Goes down level by level. `step` tells the child at which a way goes on.
+    fn foresee_ways<W>(
+        self,
+        ways: impl Iterator<Item = W>,
+        step: impl Fn(&Page, &mut W) -> Option<u64>,
+    ) {
+        if self.tree.is_lone() || ways.size_hint().1 == Some(1) || !self.nodes.waits_for_disk() {
             return;
         }
-        let way = |key: Vec<u8>| Some((self.tree.root.child_of(&key)?.number, key));
-        let mut ways = Vec::from_iter(keys.filter_map(way));
+        let first = |mut way| Some((step(&self.tree.root, &mut way)?, way));
+        let mut ways = Vec::from_iter(ways.filter_map(first));
         for _ in 0..LEVELS_MAX {
             ways.sort_unstable_by_key(|(node, _)| *node);
             let together = |one: &(u64, _), other: &(u64, _)| one.0 == other.0;
@@ -20,8 +44,8 @@ impl Reader<'_> {
                 let page = self.trunk.peek(self.nodes, ways[0].0);
                 // All leaves are equally deep.
                 let Some(page) = page.filter(|page| page.first() == Some(&INNER)) else { return };
-                for (node, key) in ways {
-                    *node = page.child_of(key).map_or(*node, |child| child.number);
+                for (node, way) in ways {
+                    *node = step(&page, way).unwrap_or(*node);
                 }
             }
         }

@@ -28,6 +28,7 @@ mod ways;
 
 use super::answer::{DamagedRow, Fault};
 use crate::effort::Cost;
+pub(in crate::kv) use ahead::FORESEEN_ELEMENTS;
 use bytes::Bytes;
 use cells::{BEGIN, Cell, LEAF, cell, cells, search_cost};
 pub(in crate::kv) use cells::{number, put_number, put_text, text};

@@ -1,6 +1,8 @@
 //! What several sets have together, found one by one: a node of each is in memory, however large they are.
 
-use super::walk::{MERGING_LEVEL, WALKED_MAX, WALKED_TIMES, Walk, check_combined, is_walked};
+use super::walk::{
+    Asked, MERGING_LEVEL, WALKED_MAX, WALKED_TIMES, Walk, check_combined, is_walked,
+};
 use crate::kv::answer::{Fault, check_time};
 use crate::kv::keys::{Keys, Kind};
 use bytes::Bytes;
@@ -27,7 +29,7 @@ pub(super) struct Combined<'a> {
     /// larger; of a difference the first, and others that are no larger.
     walks: Vec<Walk<'a>>,
     /// The others, which are asked for each member.
-    asked: Vec<&'a Bytes>,
+    asked: Vec<Asked<'a>>,
     /// The next members of a union, or of all but the first, and whose they are.
     next: BTreeMap<Bytes, Vec<usize>>,
 }
@@ -73,7 +75,7 @@ impl<'a> Combined<'a> {
                 if is_walked {
                     combined.walks.push(Walk::new(name));
                 } else {
-                    combined.asked.push(name);
+                    combined.asked.push(Asked::new(name));
                 }
             }
         }
@@ -123,11 +125,14 @@ impl<'a> Combined<'a> {
             if self.meets(&member, keys)? != if wants { self.walks.len() - 1 } else { 0 } {
                 continue;
             }
-            for name in &self.asked {
-                let (entry, ground) = keys.open(name)?;
+            for asked in &mut self.asked {
+                let (entry, ground) = keys.open(asked.name)?;
                 check_time(ground.effort())?;
                 let has = match entry.find(Kind::Set)? {
-                    Some(set) => set.reader(ground).rank(&member)?.1,
+                    Some(set) => {
+                        asked.foresee(set, ground, self.walks[0].coming());
+                        set.reader(ground).rank(&member)?.1
+                    }
                     None => false,
                 };
                 if has != wants {

@@ -6,12 +6,12 @@ use super::passes::Passes;
 use super::ranges::store;
 use super::scores::{SCORE_BYTES, Scored, Scores, order, scored, shown};
 use super::walk::{
-    CORNERS_LEVEL, MERGING_LEVEL, RESULT_LEVEL, THRIFTY_LEVEL, WALKED_MAX, WALKED_TIMES, Walk,
-    check_combined, is_walked, kept_max,
+    Asked, CORNERS_LEVEL, MERGING_LEVEL, RESULT_LEVEL, THRIFTY_LEVEL, WALKED_MAX, WALKED_TIMES,
+    Walk, check_combined, is_walked, kept_max,
 };
 use crate::kv::answer::{Answer, Fault, check_time};
 use crate::kv::flow::{Head, Shape};
-use crate::kv::keys::{Collection, Entry, Gathered, Heap, Keys, Kind, Value};
+use crate::kv::keys::{Collection, Entry, Gathered, Ground, Heap, Keys, Kind, Value};
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::tree::Element;
@@ -129,6 +129,14 @@ fn members_of(entry: &Entry) -> Result<Option<&Collection>, Fault> {
 /// The score that a member has in a key's set.
 fn score_in(keys: &mut dyn Keys, key: &Bytes, member: &Bytes) -> Result<Option<f64>, Fault> {
     let (entry, ground) = keys.open(key)?;
+    score_there(entry, ground, member)
+}
+
+fn score_there(
+    entry: &mut Entry,
+    ground: &dyn Ground,
+    member: &Bytes,
+) -> Result<Option<f64>, Fault> {
     check_time(ground.effort())?;
     let is_set = members_of(entry)?.is_some_and(|held| held.kind() == Kind::Set);
     if !is_set {
@@ -297,6 +305,7 @@ fn each_combined(
         left -= usize::from(is_walked);
         is_walked
     });
+    let mut asked = Vec::from_iter(asked.into_iter().map(|(at, name)| (at, Asked::new(name))));
     let (mut merged, mut scores) = (Merged::new(keys, walked.iter().copied())?, Vec::new());
     while let Some(member) = merged.next(keys, &mut scores)? {
         let is_wanted = |scores: &[(usize, f64)], sets| match how {
@@ -305,11 +314,15 @@ fn each_combined(
             Combine::Diff => matches!(scores, [(0, _)]),
         };
         let mut sets = walked.len();
-        for (at, name) in &asked {
+        for (at, other) in &mut asked {
             if !is_wanted(&scores, sets) {
                 break;
             }
-            scores.extend(score_in(keys, name, &member)?.map(|score| (*at, score)));
+            let (entry, ground) = keys.open(other.name)?;
+            if let Some(held) = members_of(entry)? {
+                other.foresee(held, ground, merged.coming());
+            }
+            scores.extend(score_there(entry, ground, &member)?.map(|score| (*at, score)));
             sets += 1;
         }
         if !is_wanted(&scores, sets) {

@@ -40,6 +40,7 @@ pub(in crate::kv) fn named(command: &Words) -> impl Iterator<Item = Named<'_>> {
         "hset" | "hmset" | "hsetnx" | "hincrby" | "hincrbyfloat" => (2, 2, ALL, false),
         "hget" | "hmget" | "hexists" | "hstrlen" | "hdel" => (2, 1, ALL, false),
         "sadd" | "srem" | "sismember" | "smismember" | "zscore" | "zmscore" => (2, 1, ALL, false),
+        "geopos" | "geohash" => (2, 1, ALL, false),
         "zrem" => (2, 1, ALL, true),
         "zrank" | "zrevrank" => (2, 1, 1, true),
         "zincrby" => (3, 1, 1, true),

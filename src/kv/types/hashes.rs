@@ -113,6 +113,9 @@ fn hmget(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let nothing = Reply::Array(vec![Reply::Nil; words.len() - 2]);
     look(keys, &words[1], nothing, |hash, ground| {
         let mut found = Gathered::new(ground);
+        if found.only_counts() {
+            return found.of_length(words.len() as u64 - 2, Shape::Array);
+        }
         for field in &words[2..] {
             if !found.push(get(hash, ground, field)?.map_or(Reply::Nil, Reply::Bulk)) {
                 break;
@@ -125,6 +128,9 @@ fn hmget(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
 fn list(keys: &mut dyn Keys, words: &[Bytes], show: fn(&Element<'_>) -> Reply) -> Answer {
     look(keys, &words[1], Reply::Array(Vec::new()), |hash, ground| {
         let mut found = Gathered::new(ground);
+        if found.only_counts() {
+            return found.of_length(hash.len()?, Shape::Array);
+        }
         hash.walk(&mut |element| found.push(show(&element)))?;
         found.reply(Shape::Array)
     })
@@ -141,6 +147,9 @@ fn hvals(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
 fn hgetall(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     look(keys, &words[1], Reply::Map(Vec::new()), |hash, ground| {
         let mut found = Gathered::new(ground);
+        if found.only_counts() {
+            return found.of_length(2 * hash.len()?, Shape::Map);
+        }
         hash.walk(&mut |element| found.push(field_of(&element)) && found.push(value_of(&element)))?;
         found.reply(Shape::Map)
     })

@@ -138,6 +138,9 @@ fn lrange(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     look(keys, &words[1], Kind::List, Reply::Array(Vec::new()), |list, ground| {
         let (from, mut left) = places(start, end, list.len());
         let mut found = Gathered::new(ground);
+        if found.only_counts() {
+            return found.of_length(left, Shape::Array);
+        }
         if left > 0 {
             list.reader(ground).walk(from, false, &mut |element| {
                 left -= 1;

@@ -82,6 +82,18 @@ impl<'a> Merged<'a> {
         Ok(())
     }
 
+    /// As [`Walk::coming`], of the first set.
+    pub(super) fn coming(&self) -> (u64, impl Iterator<Item = &[u8]>) {
+        let (walk, few, mut at) = match self.sources.first() {
+            Some((_, Source::Set(walk) | Source::Index(walk), _)) => (Some(walk), &[][..], 0),
+            Some((_, Source::Few(few, at), _)) => (None, &few[..], *at),
+            None => (None, &[][..], 0),
+        };
+        let (leaf, walked) = walk.map(Walk::coming).unzip();
+        let few = std::iter::from_fn(move || text(few, &mut at)).step_by(2);
+        (leaf.unwrap_or(1), walked.into_iter().flatten().chain(few))
+    }
+
     /// The next member. `scores` become those that it has, with the places of their keys, in that order.
     pub(super) fn next(
         &mut self,

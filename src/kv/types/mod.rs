@@ -31,7 +31,7 @@ mod walk;
 pub(in crate::kv) use arguments::patience;
 pub(in crate::kv) use bits::COMMANDS as BITS;
 pub(in crate::kv) use dumps::{COMMANDS as DUMPS, kind_of, postpone_restored, write};
-pub(in crate::kv) use elements::named;
+pub(in crate::kv) use elements::{Named, named};
 pub(in crate::kv) use field_expiry::{COMMANDS as FIELD_EXPIRY, postpone_fields};
 pub(in crate::kv) use geo::COMMANDS as GEO;
 pub(in crate::kv) use hashes::COMMANDS as HASHES;

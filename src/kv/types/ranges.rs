@@ -228,13 +228,17 @@ fn show(keys: &mut dyn Keys, words: &[Bytes], by: Option<By>, back: bool) -> Ans
     let range = Range::parse(keys.level(), [&words[2], &words[3]], &words[4..], by, back)?;
     let (entry, ground) = keys.open(&words[1])?;
     let mut found = Gathered::new(ground);
+    let (shape, width) = if range.with_scores { (Shape::Pairs, 2) } else { (Shape::Array, 1) };
     if let Some(scores) = Scores::find(entry, ground)? {
+        if found.only_counts() {
+            return found.of_length(range.places(&scores)?.1 * width, shape);
+        }
         range.read(&scores, &mut |one| {
             let (member, score) = shown(one);
             found.push(member) && (!range.with_scores || found.push(score))
         })?;
     }
-    found.reply(if range.with_scores { Shape::Pairs } else { Shape::Array })
+    found.reply(shape)
 }
 
 pub(super) fn zrange(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {

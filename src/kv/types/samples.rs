@@ -3,10 +3,10 @@
 use super::arguments::integer;
 use crate::chance::Chance;
 use crate::kv::answer::{Answer, Fault};
-use crate::kv::flow::{ALL_READS_LEVEL, Head, Shape};
+use crate::kv::flow::{ALL_READS_LEVEL, Shape};
 use crate::kv::keys::{Gathered, Ground};
 use crate::kv::reply::{Reply, ReplyError};
-use crate::kv::tree::{Element, Reader};
+use crate::kv::tree::{Element, FORESEEN_ELEMENTS, Reader};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
@@ -75,13 +75,15 @@ impl Sample {
         show: &dyn Fn(&Element<'_>) -> (Reply, Reply),
     ) -> Answer {
         let (shape, width) = if in_pairs { (Shape::Pairs, 2) } else { (Shape::Array, 1) };
-        // Nobody would notice that the client is gone while so many are counted.
-        if let Self::Any(count) = *self
-            && ground.outlet().is_some_and(|outlet| outlet.only_counts())
-        {
-            return Ok(Reply::Begins(Head { shape, elements: count * width }));
-        }
         let mut found = Gathered::new(ground);
+        if found.only_counts() {
+            let count = match *self {
+                Self::One => 1,
+                Self::Different(count) => count.min(elements.len()),
+                Self::Any(count) => count,
+            };
+            return found.of_length(count * width, shape);
+        }
         self.each(ground, elements, random, &mut |element| {
             let (first, second) = show(&element);
             found.push(first) && (!in_pairs || found.push(second))
@@ -99,7 +101,7 @@ impl Sample {
     ) -> Result<(), Fault> {
         let (mut chance, length) = (Chance::seeded(random), elements.len());
         let (places, count) = match *self {
-            Self::One => (vec![chance.below(length)], 1),
+            Self::One => (Vec::new(), 1),
             Self::Different(count) if count >= length => return elements.walk(0, false, each),
             Self::Different(count) if count > PLACES_MAX && ground.level() >= ALL_READS_LEVEL => {
                 // Knuth's algorithm S.
@@ -113,20 +115,24 @@ impl Sample {
             Self::Different(count) => (drawn(&mut chance, count, length), count),
             Self::Any(count) => (Vec::new(), count),
         };
-        for at in 0..count {
-            let place = match places.get(usize::try_from(at).unwrap_or(usize::MAX)) {
-                Some(place) => *place,
-                None => chance.below(length),
-            };
-            let mut goes_on = true;
-            elements.walk(place, false, &mut |element| {
-                goes_on = each(element);
-                false
-            })?;
-            if !goes_on {
-                break;
+        let mut places = places.into_iter();
+        let mut places = (0..count).map(|_| places.next().unwrap_or_else(|| chance.below(length)));
+        loop {
+            let some = Vec::from_iter(places.by_ref().take(FORESEEN_ELEMENTS));
+            if some.is_empty() {
+                return Ok(());
+            }
+            elements.foresee_places(&some);
+            for place in some {
+                let mut goes_on = true;
+                elements.walk(place, false, &mut |element| {
+                    goes_on = each(element);
+                    false
+                })?;
+                if !goes_on {
+                    return Ok(());
+                }
             }
         }
-        Ok(())
     }
 }

@@ -14,7 +14,7 @@ use crate::kv::flow::Shape;
 use crate::kv::keys::{Collection, FITTING_LEVEL, Gathered, Ground, Heap, Keys, Kind, Run, Value};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
-use crate::kv::tree::Element;
+use crate::kv::tree::{Element, FORESEEN_ELEMENTS};
 use bytes::Bytes;
 use flag::{DENYOOM, FAST, MOVABLE_KEYS, READONLY, WRITE};
 
@@ -131,6 +131,9 @@ fn smembers(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
             return gathered(ground, members).reply(Shape::Set);
         }
         let mut found = Gathered::new(ground);
+        if found.only_counts() {
+            return found.of_length(set.len(), Shape::Set);
+        }
         set.reader(ground).walk(0, false, &mut |element| found.push(member_of(&element)))?;
         found.reply(Shape::Set)
     })
@@ -204,10 +207,12 @@ fn spop(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
             }
         }
     }
-    let (mut set, mut taken) = (set.writer(ground), Vec::with_capacity(places.len()));
+    let mut taken = Vec::with_capacity(places.len());
+    let mut keep = |key: Bytes, _| taken.push(Reply::Bulk(key.slice(HASH_BYTES..)));
     // From the end, so that those before keep their places.
-    for place in places.into_iter().rev() {
-        set.take(place, 1, &mut |key, _| taken.push(Reply::Bulk(key.slice(HASH_BYTES..))))?;
+    for some in places.rchunks(FORESEEN_ELEMENTS) {
+        set.reader(ground).foresee_places(some);
+        some.iter().rev().try_for_each(|place| set.writer(ground).take(*place, 1, &mut keep))?;
     }
     ground.notify_of(taken.len() as u64, Class::Set, "spop");
     Ok(if wanted.is_some() { Reply::Set(taken) } else { taken.pop().unwrap_or(Reply::Nil) })

@@ -2,7 +2,7 @@
 
 use crate::kv::answer::{Fault, check_time};
 use crate::kv::flow::BRIEF_BYTES_MAX;
-use crate::kv::keys::{Ground, Keys, Value};
+use crate::kv::keys::{Collection, Ground, Keys, Value};
 use crate::kv::reply::ReplyError;
 use crate::kv::tree::{Cursor, Element};
 use bytes::Bytes;
@@ -46,6 +46,11 @@ impl<'a> Walk<'a> {
         Self { is_of_index: true, ..Self::new(name) }
     }
 
+    /// See [`Cursor::coming`].
+    pub(super) fn coming(&self) -> (u64, impl Iterator<Item = &[u8]>) {
+        self.cursor.coming()
+    }
+
     /// The next element, as `show` keeps it.
     pub(super) fn next<T>(
         &mut self,
@@ -63,6 +68,33 @@ impl<'a> Walk<'a> {
             if !self.cursor.turn(index.unwrap_or_else(|| held.reader(ground)))? {
                 return Ok(None);
             }
+        }
+    }
+}
+
+/// A set that is asked for each member of a [`Walk`]. Those of one leaf wait for the disk together.
+pub(super) struct Asked<'a> {
+    pub(super) name: &'a Bytes,
+    /// The leaf whose members were foreseen last.
+    leaf: u64,
+}
+
+impl<'a> Asked<'a> {
+    pub(super) fn new(name: &'a Bytes) -> Self {
+        Self { name, leaf: 0 }
+    }
+
+    /// These members are [coming](Walk::coming).
+    pub(super) fn foresee<'k>(
+        &mut self,
+        held: &Collection,
+        ground: &dyn Ground,
+        (leaf, members): (u64, impl Iterator<Item = &'k [u8]>),
+    ) {
+        if self.leaf != leaf && ground.waits_for_disk() {
+            self.leaf = leaf;
+            // The tree that goes by hashes.
+            held.index_reader(ground).unwrap_or_else(|| held.reader(ground)).foresee(members);
         }
     }
 }
@@ -93,7 +125,9 @@ pub(super) fn check_combined(ground: &dyn Ground, bytes: u64) -> Result<(), Faul
 }
 
 /// Whether a set that is taken from another is gone through, by the bytes of both. Else it is asked for each member
-/// of the other. Either way it costs no more than it holds, however many such sets there are.
+/// of the other. Either way it costs no more than it holds, however many such sets there are. Beside the group, where
+/// no effort counts, the quicker way is taken.
 pub(super) fn is_walked(ground: &dyn Ground, bytes: u64, from: u64) -> bool {
-    ground.level() >= THRIFTY_LEVEL && bytes <= from
+    let times = if ground.outlet().is_some() { WALKED_TIMES } else { 1 };
+    ground.level() >= THRIFTY_LEVEL && bytes <= from.saturating_mul(times)
 }

@@ -12,9 +12,11 @@
 //! A small batch goes through fjall's journal into a memtable. A large one is sorted already, and is
 //! written as a table at once.
 
+mod view;
+
 use super::batch::Batch;
 use super::compact::Compactor;
-use super::edition::{Edition, Editions};
+use super::edition::Editions;
 use super::files::Files;
 use super::filter::Brake;
 use super::guided::GuidedRuns;
@@ -23,7 +25,7 @@ use super::layers::merged;
 use super::opening::{await_flushes, check_journal, open_behind};
 use super::options::FjallOptions;
 use super::pace::Pacer;
-use super::packed::{pack, unpack};
+use super::packed::pack;
 use super::shredder::Shredder;
 use super::slowness::Slowness;
 use super::space::Space;
@@ -39,6 +41,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
+use view::{FjallView, given};
 
 /// Memtables that may wait to be flushed before the active one is allowed to grow beyond its size.
 /// Below fjall's own limit of four, at which it would hold up the writer.
@@ -351,7 +354,7 @@ impl StateStore for FjallStore {
         to: &[u8],
         each: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), StateError> {
-        FjallView { edition: self.editions.newest(), bound: SeqNo::MAX }.range(from, to, each)
+        FjallView::of(self.editions.newest(), SeqNo::MAX).range(from, to, each)
     }
 
     fn write(&self, batches: &[Arc<Batch>]) -> Result<(), StateError> {
@@ -376,7 +379,7 @@ impl StateStore for FjallStore {
     }
 
     fn view(&self) -> Box<dyn StateView> {
-        Box::new(FjallView { edition: self.editions.newest(), bound: self.editions.bound() })
+        Box::new(FjallView::of(self.editions.newest(), self.editions.bound()))
     }
 
     fn maintain(&self) -> Result<(), StateError> {
@@ -433,40 +436,6 @@ fn fatal(error: impl Into<::fjall::Error>) -> StateError {
         }
         error => error.to_string(),
     })
-}
-
-/// The rows of an edition below a number.
-struct FjallView {
-    edition: Arc<Edition>,
-    bound: SeqNo,
-}
-
-impl StateView for FjallView {
-    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
-        given(key, self.edition.find(key, tables::hash(key), self.bound).map_err(fatal)?)
-    }
-
-    fn range(
-        &self,
-        from: &[u8],
-        to: &[u8],
-        each: &mut dyn FnMut(&[u8], &[u8]) -> bool,
-    ) -> Result<(), StateError> {
-        for row in self.edition.range(from, to, self.bound) {
-            let InternalValue { key, value } = row.map_err(fatal)?;
-            let unpacked = unpack(&key.user_key, &value)?;
-            if !each(&key.user_key, unpacked.as_deref().unwrap_or(&value)) {
-                break;
-            }
-        }
-        Ok(())
-    }
-}
-
-/// The value of a stored row as it was given.
-fn given(key: &[u8], row: Option<InternalValue>) -> Result<Option<Bytes>, StateError> {
-    let Some(row) = row.filter(|row| !row.is_tombstone()) else { return Ok(None) };
-    Ok(unpack(key, &row.value)?.or_else(|| Some(Bytes::copy_from_slice(&row.value))))
 }
 
 #[cfg(test)]

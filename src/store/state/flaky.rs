@@ -15,7 +15,15 @@ pub(crate) struct Flaky {
     pub(crate) asked: Mutex<String>,
 }
 
+/// The store as a view, for as long as nobody writes to it.
+struct Unchanging(Arc<Flaky>);
+
 impl Flaky {
+    /// A view whose reads fail, and are noted, like its own.
+    pub(crate) fn as_view(self: &Arc<Self>) -> Box<dyn StateView> {
+        Box::new(Unchanging(self.clone()))
+    }
+
     fn check(&self) -> Result<(), StateError> {
         if self.broken.load(Relaxed) {
             Err(StateError::Fatal("a bad sector".into()))
@@ -72,5 +80,28 @@ impl StateStore for Flaky {
 
     fn stats(&self) -> StateStats {
         self.store.stats()
+    }
+}
+
+impl StateView for Unchanging {
+    fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
+        self.0.get(key)
+    }
+
+    fn waits_for_disk(&self) -> bool {
+        self.0.waits_for_disk()
+    }
+
+    fn announce(&self, key: &[u8]) {
+        self.0.announce(key);
+    }
+
+    fn range(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        each: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), StateError> {
+        self.0.range(from, to, each)
     }
 }

@@ -58,6 +58,7 @@ mod thread;
 mod trickle;
 mod unfinished;
 mod unflushed;
+mod viewed;
 mod warm;
 
 #[cfg(test)]
@@ -76,3 +77,4 @@ pub use queue::{BULK_BATCHES_MAX, Command, QUEUE_COMMANDS_MAX, SubmitError};
 pub use room::OverlayRoom;
 pub use store::{Forgotten, OpenError, StateError, StateStats, StateStore, StateView};
 pub use thread::{StateEvents, StateHandle, StateThread};
+pub(crate) use viewed::Viewed;

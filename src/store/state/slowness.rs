@@ -10,7 +10,8 @@ const SLOW: Duration = Duration::from_micros(50);
 const QUICK_PER_SLOW: u32 = 16;
 /// They wait for the disk from so much that is not made up for …
 const DEBT_MIN: u32 = 8 * QUICK_PER_SLOW;
-/// … and no more is remembered. Announced look-ups are quick, so now and then it is found out anew.
+/// … which then counts as this, and no more is remembered. Announced look-ups are quick: they must not end it in the
+/// middle of a command, but now and then it is found out anew.
 const DEBT_MAX: u32 = 256 * QUICK_PER_SLOW;
 
 /// See the module's first lines. Readers may overwrite each other's counts: it is a guess.
@@ -20,11 +21,14 @@ pub(super) struct Slowness(AtomicU32);
 impl Slowness {
     /// A look-up has taken so long.
     pub(super) fn count(&self, took: Duration) {
-        match self.0.load(Relaxed) {
-            debt if took >= SLOW => self.0.store(DEBT_MAX.min(debt + QUICK_PER_SLOW), Relaxed),
-            0 => {}
-            debt => self.0.store(debt - 1, Relaxed),
-        }
+        let debt = match (self.0.load(Relaxed), took >= SLOW) {
+            (debt @ ..DEBT_MIN, true) if debt + QUICK_PER_SLOW >= DEBT_MIN => DEBT_MAX,
+            (debt, true) => DEBT_MAX.min(debt + QUICK_PER_SLOW),
+            (0, false) => return,
+            (DEBT_MIN, false) => 0,
+            (debt, false) => debt - 1,
+        };
+        self.0.store(debt, Relaxed);
     }
 
     /// Whether look-ups have waited for the disk of late.
@@ -48,5 +52,7 @@ mod tests {
         assert!(!after(10_000, 30));
         assert!(after(100, 5) && after(100_000, 1) && after(1_000, u32::MAX));
         assert!(!after(DEBT_MAX, u32::MAX));
+        assert!(after(8, 1) && after(2_000, u32::MAX), "a wide command has just met the disk");
+        assert!(!after(2 * DEBT_MAX, 100), "a few that wait for a processor do not keep it so");
     }
 }

@@ -67,6 +67,14 @@ pub trait StateView: Send {
     /// When the store cannot be read.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError>;
 
+    /// As [`StateStore::waits_for_disk`].
+    fn waits_for_disk(&self) -> bool {
+        false
+    }
+
+    /// As [`StateStore::announce`].
+    fn announce(&self, _key: &[u8]) {}
+
     /// Calls `each` with the rows of `from..to` in order until it answers `false`.
     ///
     /// # Errors

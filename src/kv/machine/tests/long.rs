@@ -189,6 +189,21 @@ fn every_read_is_told_as_it_is_answered() {
 }
 
 #[test]
+fn a_list_whose_length_is_known_is_not_read_to_be_counted() {
+    let replica = filled();
+    let lines = "LRANGE list 3 -2; HGETALL hash; HKEYS hash; HMGET hash 1 2 3; SMEMBERS set; \
+                 ZRANGE sorted 0 -1 WITHSCORES; SRANDMEMBER set 40; ZRANDMEMBER sorted 9999";
+    for line in lines.split("; ") {
+        replica.rows.gets.set(0);
+        let read = Command::Words(words_of(line));
+        let _ = replica.machine.read(&replica.rows, &read, UnixMillis(replica.time));
+        let at_once = replica.rows.gets.take();
+        replica.told(line);
+        assert_eq!(replica.rows.gets.get(), at_once + 1, "{line}: only its key is read twice");
+    }
+}
+
+#[test]
 fn what_nobody_waits_for_ends_and_is_not_taken_for_whole() {
     let replica = filled();
     let endless = ["SRANDMEMBER set -4000000000000", "HRANDFIELD hash -4000000000000 WITHVALUES"];

@@ -1,8 +1,9 @@
 //! Commands on large collections whose rows are on a slow disk.
 
-use super::{MemoryRows, Replica, words};
+use super::{MemoryRows, Replica, parsed, words};
 use crate::kv::{Command, EntryBuilder};
 use crate::rows::Rows;
+use crate::shard::LEVEL_NEWEST;
 use crate::time::UnixMillis;
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
@@ -15,6 +16,8 @@ struct OnDisk {
     at_hand: RefCell<BTreeSet<Vec<u8>>>,
     announced: RefCell<Vec<Vec<u8>>>,
     waits: Cell<usize>,
+    /// After so many of them it is known that the disk is slow.
+    unnoticed: usize,
 }
 
 impl Rows for OnDisk {
@@ -35,7 +38,7 @@ impl Rows for OnDisk {
     }
 
     fn waits_for_disk(&self) -> bool {
-        true
+        self.waits.get() >= self.unnoticed
     }
 
     fn is_at_hand(&self, key: &[u8]) -> bool {
@@ -92,6 +95,7 @@ fn so_do_wide_commands_ranges_and_removals_at_the_same_effort() {
         wide("ZADD", &|at| format!("{} m{}", at + 30, at + 130)),
         vec!["ZRANGE large 0 -1".into()],
         vec!["ZREVRANGE large 0 -1".into()],
+        vec!["ZDIFF 1 large".into()],
         vec!["ZREMRANGEBYRANK large 1000 1500".into()],
     ] {
         let mut entry = EntryBuilder::new(UnixMillis(slow.time));
@@ -109,6 +113,46 @@ fn so_do_wide_commands_ranges_and_removals_at_the_same_effort() {
         let [spent, usual] = [&slow, &quick].map(|it| it.machine.runaways.spent.get());
         assert!(spent == usual && spent > 0, "{what}: {spent}, not {usual}");
         assert_eq!(slow.machine.take_notices(), quick.machine.take_notices(), "hits count once");
+        slow.rows = disk.rows;
+    }
+    assert!(slow.dump() == quick.dump());
+}
+
+#[test]
+fn so_does_a_command_that_is_the_first_to_meet_the_disk() {
+    let members = |step| Vec::from_iter((0..40_000).step_by(step).map(|at| format!("m{at}")));
+    let [mut quick, mut slow] = [(); 2].map(|()| {
+        let mut replica = with_a_large_set();
+        for some in members(1).chunks(500) {
+            replica.run(words(&format!("SADD set {}", some.join(" "))));
+        }
+        replica.run(words(&format!("SADD few {}", members(100).join(" "))));
+        replica.run(words(&format!("ZADD fewer 0 {}", members(200).join(" 0 "))));
+        replica
+    });
+    let script = "EVAL return(redis.call('srem',KEYS[1],unpack(ARGV))) 1 set";
+    for line in [
+        format!("SMISMEMBER set {}", members(7).join(" ")),
+        format!("ZREM large {}", members(201).join(" ")),
+        format!("{script} {}", members(201).join(" ")),
+        "SINTER few set".into(),
+        "SDIFFSTORE rest few set".into(),
+        "ZINTERSTORE both 3 few large set".into(),
+        "ZINTERCARD 2 fewer large".into(),
+        "SRANDMEMBER set 600".into(),
+        "ZRANDMEMBER large -600".into(),
+        "SPOP set 600".into(),
+    ] {
+        let mut entry = EntryBuilder::new(UnixMillis(slow.time)).of_level(LEVEL_NEWEST);
+        entry.push(&parsed(&Vec::from_iter(line.split(' '))), None);
+        let (entry, rows) = (entry.finish(), std::mem::take(&mut slow.rows));
+        let mut disk = OnDisk { rows, unnoticed: 8, ..OnDisk::default() };
+        let replies = slow.machine.apply(&mut disk, slow.machine.applied().next(), &entry).unwrap();
+        assert!(replies == quick.apply(&entry), "{line:.30}");
+        let (read, waits) = (disk.at_hand.borrow().len(), disk.waits.get());
+        assert!(read > 100 && waits < read / 3, "{line:.30}: {waits} waits for {read} rows");
+        let [spent, usual] = [&slow, &quick].map(|it| it.machine.runaways.spent.get());
+        assert!(spent == usual && spent > 0, "{line:.30}: {spent}, not {usual}");
         slow.rows = disk.rows;
     }
     assert!(slow.dump() == quick.dump());
