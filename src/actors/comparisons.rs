@@ -3,10 +3,11 @@
 use super::metrics;
 use crate::ids::{GroupId, Index};
 use crate::kv::StateDigest;
+use crate::lock::locked;
 use crate::net::message::Comparison;
 use crate::shard::Table;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use xxhash_rust::xxh3::xxh3_64;
 
 /// See the module's first lines.
@@ -19,12 +20,12 @@ pub(crate) struct Comparisons {
 
 impl Comparisons {
     pub(crate) fn set_table(&self, table: &Arc<Table>) {
-        *self.table.lock().unwrap_or_else(PoisonError::into_inner) = Some(table.clone());
+        *locked(&self.table) = Some(table.clone());
     }
 
     /// The config group's replica as it is now. Its version stands for the entry.
     pub(crate) fn of_table(&self) -> Comparison {
-        let table = self.table.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let table = locked(&self.table).clone();
         let Some(table) = table else { return Comparison::Reading };
         let others = xxh3_64(&table.encode_with_settings());
         let (index, digest) =
@@ -35,7 +36,7 @@ impl Comparisons {
 
     /// How far the one of this name is.
     pub(crate) fn get(&self, group: GroupId, name: u64) -> Comparison {
-        let known = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = locked(&self.asked);
         let known = known.get(&group).into_iter().flatten().find(|(known, _)| *known == name);
         known.map_or(Comparison::Ahead, |(_, comparison)| comparison.clone())
     }
@@ -46,7 +47,7 @@ impl Comparisons {
 
     /// A new one ends that which is still being read.
     pub(crate) fn set(&self, group: GroupId, name: u64, comparison: Comparison) {
-        let mut known = self.asked.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = locked(&self.asked);
         let known = known.entry(group).or_default();
         if let Some((_, own)) = known.iter_mut().find(|(known, _)| *known == name) {
             *own = comparison;

@@ -8,10 +8,11 @@
 
 use crate::ids::{GroupId, NodeId};
 use crate::limits;
+use crate::lock::locked;
 use crate::net::message::{Answer, Outcome, UnitId};
 use crate::time::MonoMillis;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 /// Units on a detour at a time; beyond it they are refused as "busy".
 const DETOURS_MAX: usize = 16 * 1024;
@@ -85,7 +86,7 @@ impl Detours {
     }
 
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

@@ -3,10 +3,11 @@
 //! A feed has a number. One that may have lost something ends, and the next has another number: so its node knows.
 
 use crate::ids::{GroupId, NodeId};
+use crate::lock::locked;
 use crate::time::MonoMillis;
 use std::collections::BTreeMap;
+use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::sync::{Mutex, PoisonError};
 
 /// A feed ends that has not been asked for again for so long, milliseconds.
 const LIFE_MILLIS: u64 = 10_000;
@@ -27,7 +28,7 @@ struct Feed {
 
 impl Feeds {
     fn change<T>(&self, change: impl FnOnce(&mut BTreeMap<NodeId, Feed>) -> T) -> T {
-        let mut all = self.all.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = locked(&self.all);
         let outcome = change(&mut all);
         self.is_any.store(!all.is_empty(), SeqCst);
         outcome

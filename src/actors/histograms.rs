@@ -3,6 +3,7 @@
 //! The exporter keeps every sample until somebody reads the metrics, which may be never. Here one takes a few
 //! atomic additions and no memory.
 
+use crate::lock::locked;
 use crate::net::message::Latencies;
 use metrics::{Counter, Gauge, Histogram, HistogramFn, Key, KeyName, Metadata, SharedString, Unit};
 use metrics_exporter_prometheus::formatting::{
@@ -11,7 +12,7 @@ use metrics_exporter_prometheus::formatting::{
 use metrics_exporter_prometheus::{LabelSet, PrometheusRecorder};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 /// Batch-size buckets.
 const RECORDS: &[f64] = &[1.0, 2.0, 4.0, 8.0, 16.0, 32.0, 64.0, 128.0, 256.0, 1024.0];
@@ -22,13 +23,13 @@ pub(super) struct Histograms(Mutex<BTreeMap<Key, Arc<Counts>>>);
 
 impl Histograms {
     fn get(&self, key: &Key) -> Arc<Counts> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = locked(&self.0);
         all.entry(key.clone()).or_insert_with(|| Arc::new(Counts::new(key.name()))).clone()
     }
 
     /// Those of this name, which ends in `_seconds`, by the value of their label.
     pub(super) fn latencies(&self, name: &str) -> BTreeMap<String, Latencies> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = locked(&self.0);
         let read = |(key, counts): (&Key, &Arc<Counts>)| {
             let counts = std::array::from_fn(|place| counts.buckets[place].load(Ordering::Relaxed));
             (key.labels().map(|label| label.value()).collect(), Latencies(counts))
@@ -38,7 +39,7 @@ impl Histograms {
 
     /// Writes them to a page of metrics; `help` tells what a name means.
     pub(super) fn render(&self, page: &mut String, help: impl Fn(&str) -> &'static str) {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let all = locked(&self.0).clone();
         let mut last = "";
         for (key, counts) in &all {
             let name = key.name();

@@ -10,13 +10,14 @@ use crate::actors::migrator::MoveReports;
 use crate::actors::ways::Ways;
 use crate::age::Ages;
 use crate::ids::GroupId;
+use crate::lock::locked;
 use crate::net::message::Answer;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{
     AtomicBool, AtomicI64, AtomicU32, AtomicU64, AtomicUsize, Ordering::Relaxed,
 };
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, OnceLock, RwLock};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -53,11 +54,11 @@ impl Life {
     /// From where a node of a cluster has last dialled this one, which did not know it. So the table of that cluster
     /// names this node.
     pub(super) fn dialler(&self) -> Option<SocketAddr> {
-        *self.dialler.lock().unwrap_or_else(PoisonError::into_inner)
+        *locked(&self.dialler)
     }
 
     pub(super) fn set_dialler(&self, address: SocketAddr) {
-        *self.dialler.lock().unwrap_or_else(PoisonError::into_inner) = Some(address);
+        *locked(&self.dialler) = Some(address);
     }
 }
 

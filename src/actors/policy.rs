@@ -4,12 +4,13 @@ use crate::codec;
 use crate::ids::{NodeId, TableVersion};
 use crate::kv::acl::{DEFAULT_USER, User};
 use crate::kv::tuning::Tuning;
+use crate::lock::locked;
 use crate::shard::{Settings, Table, TableStamp, USER_PREFIX};
 use crate::time::MonoMillis;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// A peer says ten times a second which table it has. After so long without that, something may have been missed …
@@ -103,7 +104,7 @@ struct Known {
 
 impl Policies {
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.known)
     }
 
     pub(crate) fn current(&self) -> Arc<Policy> {

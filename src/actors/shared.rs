@@ -25,6 +25,7 @@ use crate::budgets::Budgets;
 use crate::ids::{GroupId, Incarnation, NodeId, Term};
 use crate::kv::{Reply, ReplyError};
 use crate::limits;
+use crate::lock::locked;
 use crate::net::message::{Answer, Outcome, PeerMessage};
 use crate::net::quic::SendError;
 use crate::raft::quorum::majority;
@@ -33,7 +34,7 @@ use crate::time::{MonoMillis, UnixMillis};
 use nix::time::{ClockId, clock_gettime};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, MutexGuard, PoisonError, RwLock};
+use std::sync::{Arc, MutexGuard, RwLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::mpsc::UnboundedSender;
 
@@ -126,12 +127,12 @@ impl Shared {
 
     /// How far disks have come.
     pub fn ages(&self) -> MutexGuard<'_, Ages> {
-        self.disk.ages.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.disk.ages)
     }
 
     /// Which nodes live.
     pub fn watch(&self) -> MutexGuard<'_, Watch> {
-        self.life.watch.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.life.watch)
     }
 
     /// How the nodes are.

@@ -7,13 +7,14 @@ use crate::actors::ear::{Ear, Heard};
 use crate::database::shown;
 use crate::ids::{GroupId, Index};
 use crate::kv::acl::Rights;
+use crate::lock::locked;
 use bytes::Bytes;
 use std::borrow::Cow;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::atomic::{AtomicBool, Ordering::SeqCst};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, Weak};
 
 /// What a noted key takes besides its name, and each of its readers, bytes.
 const KEY_BYTES: usize = 192;
@@ -183,7 +184,7 @@ fn free_unlocked<T>(table: MutexGuard<'_, Table>, keys: T) {
 
 impl Trackers {
     fn table(&self) -> MutexGuard<'_, Table> {
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.table)
     }
 
     /// Whether anybody tracks.

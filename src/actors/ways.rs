@@ -10,9 +10,10 @@
 //! nothing.
 
 use crate::ids::{GroupId, NodeId};
+use crate::lock::locked;
 use crate::time::MonoMillis;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 /// Between two units that try to find a way to a group's leader, milliseconds.
 const TRY_MILLIS: u64 = 100;
@@ -72,7 +73,7 @@ impl Ways {
     }
 
     fn ways(&self) -> MutexGuard<'_, BTreeMap<GroupId, Way>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

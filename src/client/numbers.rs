@@ -4,9 +4,10 @@
 //! its caller has an answer or waits no more, and only then may later requests acknowledge it.
 
 use crate::kv::SessionRef;
+use crate::lock::locked;
 use crate::time::UnixMillis;
 use std::collections::BTreeSet;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 /// See the module's first lines.
 #[derive(Debug)]
@@ -38,7 +39,7 @@ impl Numbers {
 
     /// Numbers a request that may be forgotten at `expires`.
     pub(super) fn take(&self, expires: UnixMillis) -> Numbered<'_> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = locked(&self.state);
         let sequence = state.next;
         state.next += 1;
         state.unanswered.insert(sequence);
@@ -50,7 +51,7 @@ impl Numbered<'_> {
     /// Its name, which is the same in every retry, and what may be forgotten by now.
     pub(super) fn session(&self) -> SessionRef {
         let Self { numbers, sequence, expires } = *self;
-        let state = numbers.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let state = locked(&numbers.state);
         let lowest_unanswered = *state.unanswered.first().expect("this one is among them");
         SessionRef { client: numbers.client, sequence, lowest_unanswered, expires }
     }
@@ -58,7 +59,7 @@ impl Numbered<'_> {
 
 impl Drop for Numbered<'_> {
     fn drop(&mut self) {
-        let mut state = self.numbers.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = locked(&self.numbers.state);
         assert!(state.unanswered.remove(&self.sequence), "a number is given once");
     }
 }

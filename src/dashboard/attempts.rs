@@ -1,8 +1,9 @@
 //! Wrong passwords, by address: some at once, and then one now and then.
 
+use crate::lock::locked;
 use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 const AT_ONCE: u32 = 10;
@@ -21,13 +22,13 @@ pub(super) struct Attempts(Mutex<Debts>);
 impl Attempts {
     /// Whether this address has to wait.
     pub(super) fn are_spent(&self, from: IpAddr, now: Instant) -> bool {
-        let debts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let debts = locked(&self.0);
         debts.get(&debtor(&debts, from)).is_some_and(|end| *end > now + PAUSE * (AT_ONCE - 1))
     }
 
     /// It gave a wrong password.
     pub(super) fn fail(&self, from: IpAddr, now: Instant) {
-        let mut debts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut debts = locked(&self.0);
         debts.retain(|_, end| *end > now);
         let debtor = debtor(&debts, from);
         *debts.entry(debtor).or_insert(now) += PAUSE;

@@ -5,6 +5,7 @@ use super::look::Look;
 use crate::codec;
 use crate::ids::{Bucket, GroupId, NodeId, TableVersion};
 use crate::limits::BUCKETS;
+use crate::lock::locked;
 use crate::net::message::{AdminRequest, AdminResponse, Sample, VITALS_LEVEL};
 use crate::net::quic::Client;
 use crate::report::count::{self, Counts};
@@ -13,7 +14,7 @@ use crate::report::status;
 use crate::shard::{Author, Table};
 use crate::time::UnixMillis;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use tokio::sync::Mutex;
 use tokio::task::JoinSet;
@@ -193,7 +194,7 @@ impl Survey {
     }
 
     fn clients(&self) -> MutexGuard<'_, BTreeMap<NodeId, Arc<Client>>> {
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.clients)
     }
 
     /// Lets go of everything whenever nobody looks. Never ends.

@@ -3,10 +3,11 @@
 //! Who comes when all are taken gets the place of the one that has been quiet for longest. Those
 //! that are being answered keep theirs, or go last ([`Spares`]).
 
+use crate::lock::locked;
 use std::collections::BTreeMap;
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll};
 use tokio::sync::oneshot;
 
@@ -73,7 +74,7 @@ impl Places {
     }
 
     fn taken(&self) -> MutexGuard<'_, Taken> {
-        self.taken.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.taken)
     }
 }
 

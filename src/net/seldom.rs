@@ -1,6 +1,7 @@
 //! For the log: what strangers can cause as often as they like is said once in a while.
 
-use std::sync::{Mutex, PoisonError};
+use crate::lock::locked;
+use std::sync::Mutex;
 use std::time::{Duration, Instant};
 
 /// Between two lines about the same kind of thing.
@@ -21,7 +22,7 @@ impl Seldom {
     }
 
     fn at(&self, now: Instant) -> Option<u64> {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = locked(&self.0);
         let (said, unsaid) = *state;
         if said.is_some_and(|said| now.saturating_duration_since(said) < PAUSE) {
             state.1 += 1;

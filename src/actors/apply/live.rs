@@ -6,10 +6,11 @@
 
 use crate::ids::{Bucket, Epoch, GroupId};
 use crate::kv::migration::LiveMarks;
+use crate::lock::locked;
 use crate::rows::{RowGeneration, home};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, RwLock};
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
@@ -96,7 +97,7 @@ impl Live {
     }
 
     fn count(&self, what: impl FnOnce(&mut Forgotten)) {
-        let mut so_far = self.so_far.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut so_far = locked(&self.so_far);
         so_far.times += 1;
         what(&mut so_far);
     }
@@ -104,7 +105,7 @@ impl Live {
     /// What was forgotten so far.
     #[must_use]
     pub fn so_far(&self) -> Forgotten {
-        *self.so_far.lock().unwrap_or_else(PoisonError::into_inner)
+        *locked(&self.so_far)
     }
 
     /// Whether the row may be dropped.

@@ -5,6 +5,7 @@ use super::command::{ApplyCommand, ApplySink, Birth, Opened};
 use crate::actors::batching;
 use crate::actors::supervision::guarded;
 use crate::ids::{Generation, GroupId};
+use crate::lock::locked;
 use crate::raft::Membership;
 use crate::rows::RowGeneration;
 use std::io;
@@ -50,7 +51,7 @@ impl ApplyInbox {
 
     fn hand_over(&self, command: Option<ApplyCommand>, urgent: bool) {
         let (queue, wake) = &*self.0;
-        let mut queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queue = locked(queue);
         if queue.stopped {
             return;
         }
@@ -97,7 +98,7 @@ impl ApplyInbox {
 
     fn take(&self, wait: Option<Duration>) -> Vec<ApplyCommand> {
         let (queue, wake) = &*self.0;
-        let mut queue = queue.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queue = locked(queue);
         queue.asleep = !queue.urgent;
         let mut queue = match wait {
             None => wake
@@ -114,7 +115,7 @@ impl ApplyInbox {
     }
 
     fn stop(&self) {
-        let mut queue = self.0.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queue = locked(&self.0.0);
         queue.stopped = true;
         queue.commands.clear();
     }

@@ -2,9 +2,10 @@
 //! of them, looked at by the warden.
 
 use crate::ids::GroupId;
+use crate::lock::locked;
 use crate::time::MonoMillis;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 /// See the module's first lines. A group has one alarm at most.
 #[derive(Debug, Default)]
@@ -18,7 +19,7 @@ struct Inner {
 
 impl Alarms {
     fn inner(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 
     /// The group wants to be looked at then, or not at all.

@@ -1,7 +1,8 @@
 //! Figures that the dashboard needs too: the exporter gives back nothing but text.
 
+use crate::lock::locked;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 /// Scripts may make up kinds of errors: so many are told apart, of this length at most.
 const KINDS_MAX: usize = 64;
@@ -25,7 +26,7 @@ impl Kept {
     /// Those of the process.
     pub(super) fn get() -> MutexGuard<'static, Self> {
         static KEPT: Mutex<Kept> = Mutex::new(Kept::new());
-        KEPT.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&KEPT)
     }
 
     pub(super) fn count_error(&mut self, kind: &str) {

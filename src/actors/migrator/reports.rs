@@ -2,9 +2,10 @@
 
 use crate::ids::GroupId;
 use crate::kv::migration::drive::{MoveReport, Stall};
+use crate::lock::locked;
 use crate::net::message::MoveProgress;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 /// Of one group that takes buckets in.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -48,7 +49,7 @@ impl MoveReports {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<GroupId, Intake>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

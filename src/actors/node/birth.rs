@@ -10,12 +10,13 @@ use crate::actors::poller::{Poller, PollerMessage};
 use crate::actors::shared::Shared;
 use crate::actors::threads::LogHandle;
 use crate::ids::{ClusterId, NodeId};
+use crate::lock::locked;
 use crate::net::message::{Identity, PeerMessage};
 use crate::shard::{Founder, InitPlan, NodeInfo, ReplicatedLimits, Table};
 use crate::store::home::Home;
 use actix::Addr;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 /// How long a founder may take to answer.
@@ -58,7 +59,7 @@ impl Birthplace {
     /// A node has told who it is.
     pub(super) fn told(&self, from: NodeId, identity: Identity) {
         if identity.node == from {
-            self.heard.lock().unwrap_or_else(PoisonError::into_inner).insert(from, identity);
+            locked(&self.heard).insert(from, identity);
         }
     }
 
@@ -188,9 +189,9 @@ impl Birthplace {
         question: &PeerMessage,
         will_do: impl Fn(&Identity) -> bool,
     ) -> Result<BTreeMap<NodeId, Identity>, String> {
-        let heard = || self.heard.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let heard = || locked(&self.heard).clone();
         for node in nodes {
-            self.heard.lock().unwrap_or_else(PoisonError::into_inner).remove(node);
+            locked(&self.heard).remove(node);
         }
         let asking = async {
             loop {

@@ -8,10 +8,11 @@ use crate::actors::router::Router;
 use crate::actors::shared::Shared;
 use crate::dashboard::Dashboard;
 use crate::ids::GroupId;
+use crate::lock::locked;
 use crate::shard::{Author, ConfigCommand, ConfigRefusal, ConfigReply};
 use crate::store::home::free_bytes;
 use std::collections::BTreeMap;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -70,7 +71,7 @@ impl Watch {
         }
         self.load.entries.note(entries, seconds);
         let reads = admin.shared.requests.reads.get_or_init(Default::default);
-        let reads = std::mem::take(&mut *reads.lock().unwrap_or_else(PoisonError::into_inner));
+        let reads = std::mem::take(&mut *locked(reads));
         self.load.reads.note(reads, seconds);
         // The other half is for the log and for merging.
         self.load.room = (free_bytes(&admin.dir) + admin.meter.disk_bytes()) / 2;

@@ -4,11 +4,12 @@ use super::past::{Past, Reading, STEP};
 use crate::actors::board::Board;
 use crate::actors::shared::Shared;
 use crate::actors::{metrics, process};
+use crate::lock::locked;
 use crate::net::message::{Sample, Vitals};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 /// See the module's first line.
 pub(super) struct Meter {
@@ -96,7 +97,7 @@ impl Meter {
     }
 
     fn past(&self) -> MutexGuard<'_, Past> {
-        self.past.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.past)
     }
 }
 

@@ -14,6 +14,7 @@ use crate::actors::board::Board;
 use crate::actors::identity::Kinship;
 use crate::actors::shared::Shared;
 use crate::ids::{GroupId, Incarnation, NodeId};
+use crate::lock::locked;
 use crate::net::http::Readiness;
 use crate::net::message::{DISMISSED, NO_CLUSTER};
 use crate::raft::quorum::majority;
@@ -21,7 +22,7 @@ use crate::shard::Table;
 use crate::time::MonoMillis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 /// How long a node waits for somebody to catch up with. Peers may have to learn its new address
 /// first, which a cluster's DNS keeps from them for some seconds.
@@ -207,7 +208,7 @@ pub(super) fn judge(
             members: boards.iter().filter(|it| may_belong(it.1)).map(|it| *it.0).collect(),
             is_led: &is_led,
         };
-        let mut readiness = doorkeeper.lock().unwrap_or_else(PoisonError::into_inner).judge(&seen);
+        let mut readiness = locked(&doorkeeper).judge(&seen);
         if shared.is_dismissed() {
             readiness.reasons = vec![DISMISSED.into()];
         }

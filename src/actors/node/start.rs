@@ -38,6 +38,7 @@ use crate::age::Ages;
 use crate::budgets::{Budgets, MEMORY_MIN};
 use crate::ids::BootId;
 use crate::limits;
+use crate::lock::locked;
 use crate::net::http::Readiness;
 use crate::net::quic::{Endpoint, Node, NodeSecret, Options};
 use crate::net::tls::{Identity, Role};
@@ -46,7 +47,7 @@ use crate::store::home::Home;
 use actix_rt::System;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{broadcast, mpsc, watch};
@@ -305,7 +306,7 @@ impl Running {
         }
         stop::stop(&self.host.shared).await;
         self.shutdown.send_replace(true);
-        let endpoint = self.host.endpoint.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let endpoint = locked(&self.host.endpoint).take();
         if let Some(endpoint) = endpoint {
             endpoint.close(FAREWELL).await;
         }

@@ -3,10 +3,11 @@
 use crate::actors::tallies::Counter;
 use crate::kv::Reply;
 use crate::kv::acl::Rights;
+use crate::lock::locked;
 use crate::time::UnixMillis;
 use bytes::Bytes;
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 /// The same again is counted, if it is among so many newest and no older than this: as in Redis.
 const RECENT: usize = 10;
@@ -62,7 +63,7 @@ struct Entry {
 
 impl Denials {
     fn log(&self) -> MutexGuard<'_, Log> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 
     pub(super) fn add(&self, denied: Denied, client: String, now: UnixMillis, kept: usize) {

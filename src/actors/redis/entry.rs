@@ -3,11 +3,12 @@
 use super::about::About;
 use crate::actors::ear::Ear;
 use crate::kv::parse::Resolved;
+use crate::lock::locked;
 use crate::net::resp::RespVersion;
 use nix::time::{ClockId, clock_gettime};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tokio::sync::Notify;
 
@@ -129,11 +130,11 @@ impl Entry {
     }
 
     pub(super) fn about(&self) -> About {
-        self.about.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        locked(&self.about).clone()
     }
 
     pub(super) fn change(&self, change: impl FnOnce(&mut About)) {
-        change(&mut self.about.lock().unwrap_or_else(PoisonError::into_inner));
+        change(&mut locked(&self.about));
     }
 
     /// Its name; empty for none.

@@ -3,8 +3,9 @@
 use crate::actors::tallies;
 use crate::kv::parse::LatencyCommand;
 use crate::kv::{Reply, ReplyError};
+use crate::lock::locked;
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 /// Samples of one event, as in Redis.
 const SAMPLES_MAX: usize = 160;
@@ -24,7 +25,7 @@ struct Series {
 
 impl Spikes {
     fn all(&self) -> MutexGuard<'_, BTreeMap<&'static str, Series>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 
     pub(super) fn add(&self, event: &'static str, second: u64, millis: u64) {

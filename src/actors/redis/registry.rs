@@ -18,11 +18,12 @@ use crate::budgets::Budgets;
 use crate::kv::Words;
 use crate::kv::parse::KillFilter;
 use crate::limits::{LARGE_REQUEST_BYTES_MAX, PIPELINES_BYTES_MAX};
+use crate::lock::locked;
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, Once, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, Once};
 use std::time::Duration;
 
 /// See the module's first lines.
@@ -199,11 +200,11 @@ impl Registry {
     }
 
     fn connections(&self) -> MutexGuard<'_, Connections> {
-        self.connections.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.connections)
     }
 
     fn awaited(&self) -> MutexGuard<'_, Awaited> {
-        self.awaited.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.awaited)
     }
 
     /// At how many keys somebody waits for something to take; and at how many by a command that ends when the key

@@ -1,7 +1,8 @@
 //! Whose turn it is among the worker threads to take a new connection. All of them accept, but mostly the same one is
 //! the first to wake, and would keep all of an application's pool.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use crate::lock::locked;
+use std::sync::{Mutex, MutexGuard};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// See the module's first lines. What is on its way has a place among the node's connections, so it is bounded.
@@ -32,7 +33,7 @@ impl<T> Rota<T> {
     }
 
     fn workers(&self) -> MutexGuard<'_, Workers<T>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

@@ -3,10 +3,11 @@
 use super::redacted;
 use crate::kv::Reply;
 use crate::kv::parse::{Resolved, SlowLogCommand};
+use crate::lock::locked;
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 /// So much of a command is kept, as in Redis.
 const WORDS_MAX: usize = 32;
@@ -36,7 +37,7 @@ pub(super) struct Slow {
 
 impl SlowLog {
     fn log(&self) -> MutexGuard<'_, Log> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 
     pub(super) fn add(&self, slow: Slow, kept: usize) {

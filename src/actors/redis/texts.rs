@@ -5,10 +5,11 @@
 
 use crate::ids::GroupId;
 use crate::kv::{Command, Digest, Eval, Reply, SCRIPT_BYTES_MAX, ScriptCommand};
+use crate::lock::locked;
 use bytes::Bytes;
 use indexmap::IndexMap;
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 
 /// So many are kept, as in a group, and so many bytes.
 const TEXTS_MAX: usize = 1_000;
@@ -72,7 +73,7 @@ impl Texts {
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

@@ -3,10 +3,11 @@
 
 use crate::actors::metrics;
 use crate::ids::Bucket;
+use crate::lock::locked;
 use ::metrics::Counter;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 
 /// So many pairs are named; all others are counted as one, so that a client cannot make endlessly many.
 const NAMED_MAX: usize = 64;
@@ -46,7 +47,7 @@ impl Known {
     }
 
     fn learn(&mut self, pair: Pair) {
-        let mut named = NAMED.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut named = locked(&NAMED);
         if named.len() < NAMED_MAX {
             named.insert(pair);
         }

@@ -12,11 +12,12 @@
 use super::inbound::Inbound;
 use crate::ids::NodeId;
 use crate::limits;
+use crate::lock::locked;
 use crate::net::wire::Lane;
 use bytes::Bytes;
 use quinn::Connection;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
 
@@ -66,7 +67,7 @@ impl Bypass {
     }
 
     fn connection(&self) -> MutexGuard<'_, Option<Connection>> {
-        self.connection.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.connection)
     }
 
     /// Reads the datagrams of a connection.

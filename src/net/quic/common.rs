@@ -3,8 +3,9 @@
 use super::handshake::Me;
 use super::inbound::Inbound;
 use super::stats::Stats;
+use crate::lock::locked;
 use quinn::ClientConfig;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 
 /// See the module's first lines.
 pub(super) struct Common {
@@ -19,6 +20,6 @@ pub(super) struct Common {
 impl Common {
     /// How to begin a connection to a peer.
     pub(super) fn dialing(&self) -> ClientConfig {
-        self.dialing.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        locked(&self.dialing).clone()
     }
 }

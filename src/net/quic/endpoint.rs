@@ -15,6 +15,7 @@ use super::secret::NodeSecret;
 use super::socket;
 use super::stats::Stats;
 use crate::ids::{BootId, ClusterId, Incarnation, NodeId};
+use crate::lock::locked;
 use crate::net::places::{Place, Places, Spares};
 use crate::net::seldom::Seldom;
 use crate::net::tls::{self, Identity, Role};
@@ -24,7 +25,7 @@ use quinn::{ClientConfig, Incoming, ServerConfig, TokioRuntime, VarInt};
 use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
@@ -162,7 +163,7 @@ impl Endpoint {
     pub fn renew(&self, identity: &Identity) -> Result<(), BindError> {
         let (server, dialing) = configs(identity, &self.shared.options)?;
         self.shared.common.quinn.set_server_config(Some(server));
-        *self.shared.common.dialing.lock().unwrap_or_else(PoisonError::into_inner) = dialing;
+        *locked(&self.shared.common.dialing) = dialing;
         Ok(())
     }
 
@@ -250,7 +251,7 @@ fn configs(
 
 impl Shared {
     fn peers(&self) -> MutexGuard<'_, BTreeMap<NodeId, Entry>> {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.peers)
     }
 
     fn places_for(&self, role: Role) -> &Arc<Places> {

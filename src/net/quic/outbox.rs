@@ -4,6 +4,7 @@
 //! fills the queue and no more. A little room beyond that is kept for [`Outbox::push_spare`]. A closed queue
 //! holds nothing: what cannot be sent now is refused at once, never kept for later.
 
+use crate::lock::locked;
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::Mutex;
@@ -71,7 +72,7 @@ impl Outbox {
 
     fn state(&self) -> std::sync::MutexGuard<'_, State> {
         // Nothing panics while it is held; the queue is sound in any case.
-        self.state.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+        locked(&self.state)
     }
 
     /// Bytes queued or being written.

@@ -5,11 +5,12 @@ use super::dial::{first, listed, resolve};
 use super::handshake::{GreetError, Greeted, close, greet};
 use super::options::DIAL_TIMEOUT;
 use crate::ids::NodeId;
+use crate::lock::locked;
 use crate::net::tls::Role;
 use crate::net::wire::{CloseCode, CloseReason, Purpose};
 use std::net::SocketAddr;
 use std::pin::pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -88,7 +89,7 @@ impl Whereabouts {
     }
 
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.0)
     }
 }
 

@@ -33,13 +33,14 @@ use super::store::{OpenError, StateError, StateStats, StateStore, StateView};
 use super::tables::{self, Tables};
 use super::unflushed::Unflushed;
 use crate::limits;
+use crate::lock::locked;
 use ::fjall::{AbstractTree, Database, Keyspace, OwnedWriteBatch, PersistMode};
 use bytes::Bytes;
 use lsm_tree::{InternalValue, SeqNo, ValueType};
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 use view::{FjallView, given};
 
@@ -271,7 +272,7 @@ impl FjallStore {
     }
 
     fn pacer(&self) -> MutexGuard<'_, Pacer> {
-        self.pacer.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.pacer)
     }
 
     /// Makes tables of all memtables, which would hide newer rows in a table. False if not now.

@@ -7,10 +7,11 @@
 use super::batch::Batch;
 use super::layers::merged;
 use super::store::{Forgotten, StateError, StateStats, StateStore, StateView};
+use crate::lock::locked;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 type Rows = BTreeMap<Vec<u8>, Bytes>;
 
@@ -91,7 +92,7 @@ impl ModelStore {
 
     fn disk(&self) -> MutexGuard<'_, Disk> {
         // A reader's closure that panicked under the lock has changed nothing.
-        self.disk.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.disk)
     }
 }
 

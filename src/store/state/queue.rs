@@ -11,6 +11,7 @@
 use super::batch::{Batch, FrozenBatch, OverlayId};
 use super::store::StateView;
 use crate::limits;
+use crate::lock::locked;
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
@@ -186,7 +187,7 @@ impl Queue {
 
     fn lanes(&self) -> MutexGuard<'_, Lanes> {
         // Nothing that could panic runs under this lock.
-        self.lanes.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.lanes)
     }
 }
 

@@ -8,14 +8,15 @@
 //! Must hold: only a file that has no name any more is cut. Whatever goes wrong, the file is closed, and the rest of it
 //! goes at once.
 
+use crate::lock::locked;
 use crate::store::home::free_bytes;
 use std::collections::BTreeMap;
 use std::fs::File;
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Mutex;
 use std::sync::mpsc::{SyncSender, sync_channel};
-use std::sync::{Mutex, PoisonError};
 use std::time::Instant;
 
 /// So many bytes go at a time.
@@ -46,7 +47,7 @@ impl Shredder {
 
     /// This file is going to be deleted, and nobody reads it after that.
     pub(super) fn keep(&self, path: &Path) {
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = locked(&self.kept);
         if kept.len() < self.files_max
             && !kept.contains_key(path)
             // Compaction counts on the space as soon as it has let go of a table.
@@ -59,7 +60,7 @@ impl Shredder {
 
     /// Begins with those that were deleted by now.
     pub(super) fn look(&self) {
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = locked(&self.kept);
         let deleted: Vec<_> = kept.extract_if(.., |path, _| !path.exists()).collect();
         drop(kept);
         deleted.into_iter().for_each(|file| drop(self.deleted.try_send(file)));

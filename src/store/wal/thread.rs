@@ -8,6 +8,7 @@ use super::log::Log;
 use super::reader::LogReader;
 use super::write::{Done, LogEvents, LogWrite};
 use crate::limits;
+use crate::lock::locked;
 use crate::store::disk::Disk;
 use std::collections::VecDeque;
 use std::io;
@@ -43,7 +44,7 @@ struct Inbox<D: Disk> {
 
 impl<D: Disk> Queue<D> {
     fn inbox(&self) -> MutexGuard<'_, Inbox<D>> {
-        self.inbox.lock().unwrap_or_else(PoisonError::into_inner)
+        locked(&self.inbox)
     }
 
     fn push(&self, item: Item<D>) -> Result<(), Closed> {
