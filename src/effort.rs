@@ -80,6 +80,13 @@ impl Effort {
         self.spent.take()
     }
 
+    /// Does something that does not count: other replicas may not do it.
+    pub fn without<T>(&self, work: impl FnOnce() -> T) -> T {
+        let (spent, done) = (self.spent(), work());
+        self.spent.set(spent);
+        done
+    }
+
     /// From now on so many units may be spent, or any number.
     pub fn limit(&self, most: Option<u64>) {
         self.most.set(most);

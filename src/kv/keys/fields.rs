@@ -11,7 +11,7 @@
 use super::collection::Collection;
 use super::order::{ORDER_LEVEL, Order};
 use crate::kv::answer::{DamagedRow, Fault};
-use crate::kv::tree::{Element, Nodes};
+use crate::kv::tree::{Element, FORESEEN_ELEMENTS, Nodes};
 use crate::time::UnixMillis;
 use bytes::Bytes;
 
@@ -137,11 +137,13 @@ impl Fields<'_> {
         let Some(mut deadlines) = self.held.index_writer(self.nodes) else { return Ok(0) };
         deadlines
             .take(0, count, &mut |key, _| keys.push(key.slice(BEFORE_KEY.min(key.len())..)))?;
-        for key in &keys {
-            deadlines.remove(&by_field(key))?;
+        for some in keys.chunks(FORESEEN_ELEMENTS) {
+            deadlines.reader().foresee(some.iter().map(|key| by_field(key)));
+            some.iter().try_for_each(|key| deadlines.remove(&by_field(key)).map(drop))?;
         }
-        for key in &keys {
-            self.take_out(key)?;
+        for some in keys.chunks(FORESEEN_ELEMENTS) {
+            self.held.reader(self.nodes).foresee(some.iter());
+            some.iter().try_for_each(|key| self.take_out(key).map(drop))?;
         }
         self.settle().map(|()| count)
     }

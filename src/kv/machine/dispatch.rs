@@ -1,6 +1,7 @@
 //! From a command to the function that carries it out. Every command is named once here.
 
 use super::fault::{Answer, Fault};
+use super::foresight::FORESEEN_COMMANDS;
 use super::state::{Machine, Moment};
 use super::whole::count_reply;
 use crate::controls::{Control, active};
@@ -194,7 +195,11 @@ impl Machine {
         let commands = &commands[..commands.len() - left_out];
         let mut replies = Vec::with_capacity(commands.len());
         let mut is_stopped = false;
-        for command in commands {
+        for (at, command) in commands.iter().enumerate() {
+            // A short one was foreseen with its entry.
+            if commands.len() > FORESEEN_COMMANDS && at % FORESEEN_COMMANDS == 0 {
+                self.foresee(rows, commands[at..].iter().take(FORESEEN_COMMANDS));
+            }
             if is_stopped && command.is_write() {
                 let why = "a command before it in the transaction has met a limit";
                 replies.push(ReplyError::not_done(why).into());

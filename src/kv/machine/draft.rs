@@ -275,10 +275,10 @@ impl Machine {
     pub(super) fn try_words(&self, rows: &impl Rows, words: &Words) {
         let (work, desk) = (Cell::new(0), &mut Desk::default());
         let ground = self.ground(rows, (Bucket(0), Epoch(0)), self.meta.time, &self.budget, None);
-        let ground = Here { work: &work, ..ground };
+        let ground = Here { work: &work, entry_work: &work, ..ground };
         let (random, rings) = (words.random(), false);
         let mut draft = Draft { machine: self, rows, desk, random, lookups: 0, rings, ground };
-        _ = words.spec().run.map(|run| run(&mut draft, words.as_slice()));
+        self.effort.without(|| words.spec().run.map(|run| run(&mut draft, words.as_slice())));
     }
 
     /// Writes a key into a dump file: its name without the mark of a database, and when it expires by the clocks.

@@ -3,6 +3,7 @@
 //!
 //! For the nodes that the commands will read it goes on in `leaves`; while rows come from the disk, also in `scouting`.
 
+use super::layout::due_place;
 use super::state::Machine;
 use crate::ids::Bucket;
 use crate::kv::command::Command;
@@ -20,7 +21,9 @@ pub(super) const FORESEEN_NODES: usize = 32;
 const KEYS_MIN: usize = 3;
 /// The rows of more would push each other out of the processor's caches.
 const KEYS_MAX: usize = 256;
-/// A longer key takes longer to hash than to wait for.
+/// While they come from the disk, they go to the kernel's cache.
+const SLOW_KEYS_MAX: usize = 4_096;
+/// A longer key takes longer to hash than to wait for in memory.
 const KEY_BYTES_MAX: usize = 128;
 
 impl Machine {
@@ -54,11 +57,15 @@ impl Machine {
         mut commands: impl Iterator<Item = &'a Command>,
     ) {
         let mut keys = SmallVec::<[&Bytes; FORESEEN_COMMANDS]>::new();
+        let (most, longest) = match rows.waits_for_disk() {
+            true => (SLOW_KEYS_MAX, usize::MAX),
+            false => (KEYS_MAX, KEY_BYTES_MAX),
+        };
         let mut fills = |key: &'a Bytes| {
-            if key.len() <= KEY_BYTES_MAX && keys.last() != Some(&key) {
+            if key.len() <= longest && keys.last() != Some(&key) {
                 keys.push(key);
             }
-            keys.len() == KEYS_MAX
+            keys.len() == most
         };
         commands.any(|command| command.any_key(&mut fills));
         if keys.len() < KEYS_MIN {
@@ -71,6 +78,16 @@ impl Machine {
         rows.foresee(keys.iter().zip(buckets).zip(epochs).map(|((key, bucket), epoch)| {
             self.layout.data(bucket, epoch, key_hash(&self.meta.hash_key, key), key)
         }));
+    }
+
+    /// The keys of these due rows are removed next. They were written a whole time to live ago.
+    pub(super) fn foresee_due(&self, rows: &impl Rows, due: &[Vec<u8>]) {
+        if due.len() > 1 && rows.waits_for_disk() {
+            let places = due.iter().filter_map(|row| due_place(row).ok());
+            rows.foresee(
+                places.map(|(bucket, epoch, hash, key)| self.layout.data(bucket, epoch, hash, key)),
+            );
+        }
     }
 
     pub(super) fn foresee_nodes(

@@ -85,7 +85,7 @@ impl Machine {
         if most.is_some_and(|most| spent > most) {
             return Err(ReplyError::not_done(exceeded::BATCH_TIME));
         }
-        // What was read ahead differs between replicas.
+        // What was read since the last one differs between replicas.
         self.effort.take();
         self.work.take();
         self.runaways.steps.take();

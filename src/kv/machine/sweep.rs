@@ -58,7 +58,10 @@ impl Machine {
             self.notes.sweep_cut();
         }
         let share = (FIELDS_PER_SWEEP / due.len().max(1) as u64).max(1);
-        due.iter().try_for_each(|row| self.sweep_row(rows, row, time, share))
+        due.chunks(DUE_PER_ENTRY).try_for_each(|some| {
+            self.foresee_due(rows, some);
+            some.iter().try_for_each(|row| self.sweep_row(rows, row, time, share))
+        })
     }
 
     /// Removes a due row and what it names: a key, or at most so many fields.

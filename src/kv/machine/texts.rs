@@ -28,6 +28,18 @@ pub(super) struct Stored<'a, R> {
 
 impl<R: Rows> Nodes for Stored<'_, R> {
     fn node(&self, tree: u64, number: u64) -> Option<Page> {
+        self.peek(tree, number)
+    }
+
+    fn waits_for_disk(&self) -> bool {
+        self.rows.waits_for_disk()
+    }
+
+    fn foresee(&self, tree: u64, numbers: &mut dyn Iterator<Item = u64>) {
+        self.rows.foresee(numbers.map(|it| self.layout.part(self.home.0, self.home.1, tree, it)));
+    }
+
+    fn peek(&self, tree: u64, number: u64) -> Option<Page> {
         Page::read(self.rows, &self.layout.part(self.home.0, self.home.1, tree, number))
     }
 

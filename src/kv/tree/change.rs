@@ -6,7 +6,7 @@ use super::cells::{
 };
 use super::page::Page;
 use super::search::{Seek, child_at, place};
-use super::{LONE_BYTES_MAX, NODE_BYTES_MAX, NODE_BYTES_MIN, Nodes, Tree, Trunk};
+use super::{LONE_BYTES_MAX, NODE_BYTES_MAX, NODE_BYTES_MIN, Nodes, Reader, Tree, Trunk};
 use crate::controls::{Control, active};
 use crate::effort::Cost;
 use crate::kv::answer::{DamagedRow, Fault};
@@ -72,6 +72,10 @@ impl Edges {
 }
 
 impl Writer<'_> {
+    pub(in crate::kv) fn reader(&self) -> Reader<'_> {
+        Reader { tree: self.tree, trunk: self.trunk, nodes: self.nodes }
+    }
+
     /// Gives a key this value; whether it had one.
     pub(in crate::kv) fn set(&mut self, key: &[u8], value: &[u8]) -> Result<bool, Fault> {
         self.work(Seek::Key(key), Change::Put { key, value })

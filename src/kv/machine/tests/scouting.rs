@@ -143,17 +143,60 @@ fn so_does_a_command_that_is_the_first_to_meet_the_disk() {
         "ZRANDMEMBER large -600".into(),
         "SPOP set 600".into(),
     ] {
-        let mut entry = EntryBuilder::new(UnixMillis(slow.time)).of_level(LEVEL_NEWEST);
-        entry.push(&parsed(&Vec::from_iter(line.split(' '))), None);
-        let (entry, rows) = (entry.finish(), std::mem::take(&mut slow.rows));
-        let mut disk = OnDisk { rows, unnoticed: 8, ..OnDisk::default() };
-        let replies = slow.machine.apply(&mut disk, slow.machine.applied().next(), &entry).unwrap();
-        assert!(replies == quick.apply(&entry), "{line:.30}");
-        let (read, waits) = (disk.at_hand.borrow().len(), disk.waits.get());
-        assert!(read > 100 && waits < read / 3, "{line:.30}: {waits} waits for {read} rows");
-        let [spent, usual] = [&slow, &quick].map(|it| it.machine.runaways.spent.get());
-        assert!(spent == usual && spent > 0, "{line:.30}: {spent}, not {usual}");
-        slow.rows = disk.rows;
+        wait_together([&mut quick, &mut slow], &command(&line), 8);
     }
     assert!(slow.dump() == quick.dump());
+}
+
+#[test]
+fn so_do_long_transactions_many_keys_of_a_slot_and_what_expires() {
+    let each = |count, pattern: &str| {
+        Vec::from_iter((0..count).map(|at: u32| pattern.replace('#', &at.to_string())))
+    };
+    let together = |lines: Vec<String>| {
+        let commands = lines.iter().map(|line| command(line)).collect();
+        Command::Together { watched: Vec::new(), commands }
+    };
+    let [mut quick, mut slow] = [(); 2].map(|()| {
+        let mut replica = with_a_large_set();
+        replica.run(together(each(2_000, "SET {k}# v PX 9000")));
+        replica.run(together(each(20_000, "HSET hash f# a-value-of-some-length")));
+        replica.run(together(each(500, "HPEXPIRE hash 19000 FIELDS 1 f1#")));
+        replica
+    });
+    let limit = vec!["ZCARD large".into(), format!("SET k {}", "v".repeat(999))];
+    for (command, unnoticed) in [
+        (together(each(2_000, "APPEND {k}# v")), 8),
+        (together(each(400, "ZINCRBY large 1 m#00")), 8),
+        // Behind a limit the writes are not begun: what was tried for them must not count.
+        (together([limit, each(400, "ZREM large m#99")].concat()), 0),
+        (command(&format!("EXISTS {}", each(2_000, "{k}#").join(" "))), 0),
+    ] {
+        wait_together([&mut quick, &mut slow], &command, unnoticed);
+    }
+    // The keys go with an entry that gives as many deadlines, and later the fields with any.
+    for command in [together(each(2_000, "SET # v PX 99000")), command("ZCARD large")] {
+        (quick.time, slow.time) = (quick.time + 10_000, slow.time + 10_000);
+        wait_together([&mut quick, &mut slow], &command, 8);
+    }
+    assert!(slow.dump() == quick.dump() && slow.machine.take_notices().expired_fields == 500);
+}
+
+fn command(line: &str) -> Command {
+    parsed(&Vec::from_iter(line.split(' ')))
+}
+
+/// Applies it to both: to the second on a disk that is known to be slow after so many waits.
+fn wait_together([quick, slow]: [&mut Replica; 2], command: &Command, unnoticed: usize) {
+    let mut entry = EntryBuilder::new(UnixMillis(slow.time)).of_level(LEVEL_NEWEST);
+    entry.push(command, None);
+    let (entry, what) = (entry.finish(), format!("{:.150}", format!("{command:?}")));
+    let mut disk = OnDisk { rows: std::mem::take(&mut slow.rows), unnoticed, ..OnDisk::default() };
+    let replies = slow.machine.apply(&mut disk, slow.machine.applied().next(), &entry).unwrap();
+    assert!(replies == quick.apply(&entry), "{what}");
+    let (read, waits) = (disk.at_hand.borrow().len(), disk.waits.get());
+    assert!(read > 100 && waits < read / 3, "{what}: {waits} waits for {read} rows");
+    let [spent, usual] = [&slow, &quick].map(|it| it.machine.runaways.spent.get());
+    assert!(spent == usual && spent > 0, "{what}: {spent}, not {usual}");
+    slow.rows = disk.rows;
 }
