@@ -10,7 +10,8 @@
 //!
 //! The question is that of a linearizable read (ReadIndex), which every leader answers to every
 //! member. Who asks again, under another leader, was away for a moment or for a day: it is not
-//! taken for behind before it is known.
+//! taken for behind before it is known. Who needs a snapshot is known to be, and asks again once
+//! it is installed: the group has gone on meanwhile.
 
 use crate::ids::Index;
 use crate::limits::PROMOTION_LAG_MAX;
@@ -31,6 +32,8 @@ pub(super) enum Freshness {
     Behind(Index),
     /// It has that.
     Fresh,
+    /// It waits for a snapshot that reaches so far.
+    Awaiting(Index),
 }
 
 impl Freshness {
@@ -50,7 +53,9 @@ impl Freshness {
 
     /// Nobody will answer, or another leader may know better.
     pub(super) fn lost(&mut self) {
-        *self = Self::Unknown;
+        if !matches!(self, Self::Awaiting(_)) {
+            *self = Self::Unknown;
+        }
     }
 
     /// Whether the replica has everything, now that it has applied so much; `None`: that is as it
@@ -60,6 +65,8 @@ impl Freshness {
             Self::Behind(index) if applied >= index => *self = Self::Fresh,
             // Some entries are always on their way to a replica that follows well.
             Self::Behind(index) if index.0 - applied.0 > PROMOTION_LAG_MAX => return Some(false),
+            Self::Awaiting(index) if applied < index => return Some(false),
+            Self::Awaiting(_) => *self = Self::Unknown,
             _ => {}
         }
         (*self == Self::Fresh).then_some(true)
@@ -89,5 +96,13 @@ mod tests {
         freshness = Freshness::Behind(Index(5 + PROMOTION_LAG_MAX));
         assert_eq!(freshness.judge(Index(5)), None);
         assert_eq!(freshness.judge(Index(4)), Some(false));
+    }
+
+    #[test]
+    fn who_has_got_a_snapshot_has_to_ask_again() {
+        let mut freshness = Freshness::Awaiting(Index(6));
+        freshness.lost();
+        assert_eq!(freshness.judge(Index(5)), Some(false));
+        assert_eq!((freshness.judge(Index(6)), freshness), (None, Freshness::Unknown));
     }
 }

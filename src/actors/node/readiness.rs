@@ -169,7 +169,7 @@ fn state(board: &Board, now: MonoMillis) -> State {
         State::Failed
     } else if contradicted != 0 && now.since(MonoMillis(contradicted)) < PATIENCE_MILLIS {
         State::Contradicted
-    } else if board.fresh.load(Relaxed) && !board.awaits_snapshot.load(Relaxed) {
+    } else if board.fresh.load(Relaxed) {
         State::Fresh
     } else {
         State::Behind

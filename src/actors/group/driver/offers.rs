@@ -2,6 +2,7 @@
 
 use super::Driver;
 use crate::actors::group::event::{Effects, Offer, SnapshotUse};
+use crate::actors::group::freshness::Freshness;
 use crate::ids::{Index, NodeId, Term};
 use crate::raft::{Membership, ProgressState, SnapshotMeta};
 
@@ -37,7 +38,12 @@ impl Driver {
 
     pub(super) fn snapshot_offered(&mut self, offer: Offer, out: &mut Effects) {
         match self.raft.snapshot_offered(offer.from, offer.term, &offer.meta) {
-            Ok(wanted) => out.offers.push((offer, wanted)),
+            Ok(wanted) => {
+                if wanted {
+                    self.freshness = Freshness::Awaiting(offer.meta.index);
+                }
+                out.offers.push((offer, wanted));
+            }
             Err(_) => out.rejected += 1,
         }
     }
