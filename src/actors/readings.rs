@@ -416,7 +416,7 @@ mod tests {
             let asked = flaky.asked.lock().unwrap();
             let [reads, announced] = ['r', 'a'].map(|kind| asked.matches(kind).count());
             assert!((100..1_000).contains(&reads), "{line:?}: {reads}");
-            assert!(line[0] != "SDIFF" || announced > 20, "{announced} of {reads}");
+            assert!(announced > reads / 2, "{line:?}: {announced} of {reads}");
         }
     }
 

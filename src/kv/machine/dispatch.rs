@@ -196,7 +196,7 @@ impl Machine {
         let mut replies = Vec::with_capacity(commands.len());
         let mut is_stopped = false;
         for (at, command) in commands.iter().enumerate() {
-            // A short one was foreseen with its entry.
+            // A short one is left to what its entry foresees.
             if commands.len() > FORESEEN_COMMANDS && at % FORESEEN_COMMANDS == 0 {
                 self.foresee(rows, commands[at..].iter().take(FORESEEN_COMMANDS));
             }

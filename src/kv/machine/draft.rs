@@ -83,7 +83,9 @@ impl<R: Rows> Nodes for Here<'_, R> {
         work.update(|steps| steps.saturating_add(NODE_STEPS));
         if let Some(on_wait) = self.on_wait
             && self.rows.waits_for_disk()
-            && !self.rows.is_at_hand(&self.layout.part(self.home.0, self.home.1, tree, number))
+            && let row = self.layout.part(self.home.0, self.home.1, tree, number)
+            && self.rows.shelved(&row, |_| ()).is_none()
+            && !self.rows.is_at_hand(&row)
         {
             on_wait();
         }

@@ -25,6 +25,19 @@ impl Reader<'_> {
         });
     }
 
+    /// These places, which are foreseen some at a time.
+    pub(in crate::kv) fn foreseeing(
+        self,
+        mut places: impl Iterator<Item = u64>,
+    ) -> impl Iterator<Item = u64> {
+        let some = move || {
+            let some = Vec::from_iter(places.by_ref().take(FORESEEN_ELEMENTS));
+            self.foresee_places(&some);
+            Some(some).filter(|some| !some.is_empty())
+        };
+        std::iter::from_fn(some).flatten()
+    }
+
     /// Goes down level by level. `step` tells the child at which a way goes on.
     fn foresee_ways<W>(
         self,

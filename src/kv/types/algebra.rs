@@ -26,7 +26,7 @@ pub(super) struct Combined<'a> {
     /// The feature level: to open a key for it would count as effort.
     pub(super) level: u32,
     /// Those that are gone through: all of a union; of an intersection the smallest, and others that are not much
-    /// larger; of a difference the first, and others that are no larger.
+    /// larger; of a difference the first, and others for which that [pays](is_walked).
     walks: Vec<Walk<'a>>,
     /// The others, which are asked for each member.
     asked: Vec<Asked<'a>>,

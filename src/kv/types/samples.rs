@@ -6,7 +6,7 @@ use crate::kv::answer::{Answer, Fault};
 use crate::kv::flow::{ALL_READS_LEVEL, Shape};
 use crate::kv::keys::{Gathered, Ground};
 use crate::kv::reply::{Reply, ReplyError};
-use crate::kv::tree::{Element, FORESEEN_ELEMENTS, Reader};
+use crate::kv::tree::{Element, Reader};
 use bytes::Bytes;
 use std::collections::BTreeSet;
 
@@ -116,23 +116,17 @@ impl Sample {
             Self::Any(count) => (Vec::new(), count),
         };
         let mut places = places.into_iter();
-        let mut places = (0..count).map(|_| places.next().unwrap_or_else(|| chance.below(length)));
-        loop {
-            let some = Vec::from_iter(places.by_ref().take(FORESEEN_ELEMENTS));
-            if some.is_empty() {
-                return Ok(());
-            }
-            elements.foresee_places(&some);
-            for place in some {
-                let mut goes_on = true;
-                elements.walk(place, false, &mut |element| {
-                    goes_on = each(element);
-                    false
-                })?;
-                if !goes_on {
-                    return Ok(());
-                }
+        let places = (0..count).map(|_| places.next().unwrap_or_else(|| chance.below(length)));
+        for place in elements.foreseeing(places) {
+            let mut goes_on = true;
+            elements.walk(place, false, &mut |element| {
+                goes_on = each(element);
+                false
+            })?;
+            if !goes_on {
+                break;
             }
         }
+        Ok(())
     }
 }

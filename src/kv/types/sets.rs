@@ -197,8 +197,8 @@ fn spop(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     if is_weighed && ground.level() >= FITTING_LEVEL && set.bytes() > ground.room() as u64 / 2 {
         // Those that were drawn may be the large ones.
         let mut bytes = 0;
-        for place in &places {
-            set.reader(ground).walk(*place, false, &mut |member| {
+        for place in set.reader(ground).foreseeing(places.iter().copied()) {
+            set.reader(ground).walk(place, false, &mut |member| {
                 bytes += member.key.len() + element_bytes(ground);
                 false
             })?;

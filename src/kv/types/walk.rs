@@ -126,7 +126,7 @@ pub(super) fn check_combined(ground: &dyn Ground, bytes: u64) -> Result<(), Faul
 
 /// Whether a set that is taken from another is gone through, by the bytes of both. Else it is asked for each member
 /// of the other. Either way it costs no more than it holds, however many such sets there are. Beside the group, where
-/// no effort counts, the quicker way is taken.
+/// no effort counts, larger ones are gone through too: that is quicker.
 pub(super) fn is_walked(ground: &dyn Ground, bytes: u64, from: u64) -> bool {
     let times = if ground.outlet().is_some() { WALKED_TIMES } else { 1 };
     ground.level() >= THRIFTY_LEVEL && bytes <= from.saturating_mul(times)

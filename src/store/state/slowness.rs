@@ -53,6 +53,7 @@ mod tests {
         assert!(after(100, 5) && after(100_000, 1) && after(1_000, u32::MAX));
         assert!(!after(DEBT_MAX, u32::MAX));
         assert!(after(8, 1) && after(2_000, u32::MAX), "a wide command has just met the disk");
-        assert!(!after(2 * DEBT_MAX, 100), "a few that wait for a processor do not keep it so");
+        while after(1, u32::MAX) {}
+        assert!(!after(1, 1), "one that waits for a processor does not bring it back");
     }
 }

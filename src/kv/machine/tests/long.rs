@@ -204,6 +204,24 @@ fn a_list_whose_length_is_known_is_not_read_to_be_counted() {
 }
 
 #[test]
+fn fields_that_are_hidden_and_not_yet_swept_are_not_counted() {
+    let mut replica = Replica::new();
+    for first in (0..9_000).step_by(500) {
+        let fields = Vec::from_iter((first..first + 500).map(|at| at.to_string()));
+        replica.run(words(&format!("HSET hash kept v {} v", fields.join(" v "))));
+        replica.run(words(&format!("HPEXPIRE hash 1000 FIELDS 500 {}", fields.join(" "))));
+    }
+    // One sweep does not get through them.
+    replica.tick(2_000);
+    assert!((1..9_000).contains(&replica.machine.take_notices().expired_fields));
+    let [field, value] = ["kept", "v"].map(Reply::text);
+    assert_eq!(replica.told("HGETALL hash"), Reply::Map(vec![(field.clone(), value)]));
+    for line in ["HKEYS hash", "HRANDFIELD hash 9"] {
+        assert_eq!(replica.told(line), Reply::Array(vec![field.clone()]));
+    }
+}
+
+#[test]
 fn what_nobody_waits_for_ends_and_is_not_taken_for_whole() {
     let replica = filled();
     let endless = ["SRANDMEMBER set -4000000000000", "HRANDFIELD hash -4000000000000 WITHVALUES"];
