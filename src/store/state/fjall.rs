@@ -12,6 +12,7 @@
 //! A small batch goes through fjall's journal into a memtable. A large one is sorted already, and is
 //! written as a table at once.
 
+mod failure;
 mod view;
 
 use super::batch::Batch;
@@ -36,6 +37,7 @@ use crate::limits;
 use crate::lock::locked;
 use ::fjall::{AbstractTree, Database, Keyspace, OwnedWriteBatch, PersistMode};
 use bytes::Bytes;
+use failure::fatal;
 use lsm_tree::{InternalValue, SeqNo, ValueType};
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
@@ -428,15 +430,6 @@ impl StateStore for FjallStore {
             reclaims: self.compactor.rounds(),
         }
     }
-}
-
-fn fatal(error: impl Into<::fjall::Error>) -> StateError {
-    StateError::Fatal(match error.into() {
-        ::fjall::Error::Poisoned => {
-            "an earlier write, flush or compaction failed (a full or failing disk?)".to_string()
-        }
-        error => error.to_string(),
-    })
 }
 
 #[cfg(test)]

@@ -1,6 +1,6 @@
 //! The store's rows at one moment.
 
-use super::fatal;
+use super::failure::fatal;
 use crate::store::state::edition::Edition;
 use crate::store::state::packed::unpack;
 use crate::store::state::slowness::Slowness;
