@@ -31,6 +31,7 @@ mod size;
 mod stages;
 mod system;
 mod tails;
+mod wide;
 mod workloads;
 
 use std::path::PathBuf;
@@ -83,6 +84,8 @@ enum Command {
     Tails(tails::Options),
     /// A huge sorted set beside a small one, and its removal
     Size(size::Options),
+    /// Single commands that go through large collections, beside Redis
+    Wide(wide::Options),
     /// For how long scripts that never end hold up their group
     Endless(endless::Options),
     /// What writers notice of a backup, and whether Redis loads it whole
@@ -143,6 +146,7 @@ async fn run(cli: Cli) -> anyhow::Result<bool> {
         Command::Growth(options) => growth::run(&cli.place, &options).await,
         Command::Tails(options) => tails::run(&cli.place, &options).await,
         Command::Size(options) => size::run(&cli.place, &options).await,
+        Command::Wide(options) => wide::run(&cli.place, &options).await,
         Command::Endless(options) => endless::run(&cli.place, &options).await,
         Command::Backup(options) => dumps::backup::run(&cli.place, &options).await,
         Command::Restore(options) => dumps::restore::run(&cli.place, &options).await,
