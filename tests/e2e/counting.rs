@@ -81,8 +81,10 @@ impl Tally {
     }
 }
 
-/// Every acknowledged increment is there once, and nothing that nobody asked for.
-pub(crate) fn check(client: &mut Client, tallies: &[Tally]) {
+/// Every acknowledged increment is there once, and nothing that nobody asked for. How many counters there are: on a
+/// slow machine chance may not have come to all.
+pub(crate) fn check(client: &mut Client, tallies: &[Tally]) -> usize {
+    let mut counters = 0;
     for n in 0..COUNTERS {
         let done: i64 = tallies.iter().map(|tally| tally.done[n]).sum();
         let unknown: i64 = tallies.iter().map(|tally| tally.unknown[n]).sum();
@@ -94,7 +96,9 @@ pub(crate) fn check(client: &mut Client, tallies: &[Tally]) {
             (done..=done + unknown).contains(&found),
             "count:{n} is {found}, acknowledged {done}, unknown {unknown}"
         );
+        counters += usize::from(reply != Reply::Nil);
     }
+    counters
 }
 
 /// No client saw an error, or lost its connection.

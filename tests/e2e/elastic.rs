@@ -7,7 +7,7 @@ use std::thread;
 use serde_json::Value;
 
 use crate::cluster::Cluster;
-use crate::counting::{COUNTERS, Tally, check, count, nobody_saw_an_error};
+use crate::counting::{Tally, check, count, nobody_saw_an_error};
 use crate::moves::adds_up;
 use crate::newcomer::{LIMIT, Newcomer, ran, wait_for_nodes};
 use crate::nodes::Nodes;
@@ -117,15 +117,14 @@ fn finally(nodes: &Nodes, newcomers: &[Newcomer], tallies: &[Tally]) {
         assert!(log.lines().any(told), "{log}");
     }
     assert!(on.iter().any(|node| *node > 3), "{table}");
-    for newcomer in newcomers {
+    for (first, newcomer) in newcomers.iter().enumerate() {
         let mut client = newcomer.client();
-        check(&mut client, tallies);
-        for n in (0..keys()).step_by(newcomers.len()) {
+        adds_up(nodes, check(&mut client, tallies) + keys());
+        for n in (first..keys()).step_by(newcomers.len()) {
             let reply = client.command(&["GET", &format!("before:{n}")]);
             assert_eq!(reply.text(), n.to_string(), "{}", newcomer.log());
         }
     }
-    adds_up(nodes, COUNTERS + keys());
 }
 
 fn write_all(nodes: &Nodes) {

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 
 use crate::cluster::Cluster;
-use crate::counting::{COUNTERS, Tally, check, count, nobody_saw_an_error};
+use crate::counting::{Tally, check, count, nobody_saw_an_error};
 use crate::metrics::samples;
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
@@ -93,8 +93,7 @@ fn buckets_move_while_they_are_written_and_nobody_sees_an_error() {
         writers.into_iter().map(|writer| writer.join().expect("no writer fails")).collect()
     });
     nobody_saw_an_error(&tallies);
-    check(&mut nodes.client(2), &tallies);
-    adds_up(nodes, COUNTERS);
+    adds_up(nodes, check(&mut nodes.client(2), &tallies));
     let slowest = tallies.iter().map(|tally| tally.slowest).max().expect("writers");
     let operations: u64 = tallies.iter().map(|tally| tally.operations).sum();
     println!("{operations} increments during 21 changes, the slowest pipeline took {slowest:?}");
@@ -143,8 +142,7 @@ fn leaders_die_while_buckets_move_and_nothing_is_lost_or_doubled() {
         drop(ended);
         writers.into_iter().map(|writer| writer.join().expect("no writer fails")).collect()
     });
-    check(&mut nodes.client(1), &tallies);
-    adds_up(&nodes, COUNTERS);
+    adds_up(&nodes, check(&mut nodes.client(1), &tallies));
     let operations: u64 = tallies.iter().map(|tally| tally.operations).sum();
     println!("{operations} increments during 6 changes and 6 kills");
 }
