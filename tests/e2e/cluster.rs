@@ -263,9 +263,13 @@ impl Cluster {
 
     /// Ends it by SIGTERM; returns how long that took.
     pub(crate) fn stop(&mut self) -> Duration {
+        self.end_by(&[Signal::SIGTERM])
+    }
+
+    fn end_by(&mut self, signals: &[Signal]) -> Duration {
         let begun = Instant::now();
         let mut running = self.running.take().expect("it is running");
-        process::signal(running.child.id(), Signal::SIGTERM);
+        signals.iter().for_each(|&signal| process::signal(running.child.id(), signal));
         let deadline = begun + Duration::from_secs(20);
         while let Ok(None) = running.child.try_wait() {
             if Instant::now() > deadline {
@@ -298,7 +302,8 @@ impl Drop for Cluster {
             outside::say(&self.node_logs());
         }
         if self.running.is_some() {
-            self.stop();
+            // Asked twice, it kills its nodes: an orderly stop takes a second, and nobody looks at this one.
+            self.end_by(&[Signal::SIGTERM, Signal::SIGINT]);
         }
         self.end_revived();
     }

@@ -10,14 +10,14 @@ use crate::actors::poller::{Poller, PollerMessage};
 use crate::actors::shared::Shared;
 use crate::actors::threads::LogHandle;
 use crate::ids::{ClusterId, NodeId};
-use crate::lock::locked;
 use crate::net::message::{Identity, PeerMessage};
 use crate::shard::{Founder, InitPlan, NodeInfo, ReplicatedLimits, Table};
 use crate::store::home::Home;
 use actix::Addr;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use tokio::sync::watch;
 
 /// How long a founder may take to answer.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -35,7 +35,7 @@ pub(super) struct Birthplace {
     pub(super) host: OnceLock<Arc<Host>>,
     pub(super) poller: OnceLock<Addr<Poller>>,
     /// What founders have told of themselves.
-    pub(super) heard: Mutex<BTreeMap<NodeId, Identity>>,
+    pub(super) heard: watch::Sender<BTreeMap<NodeId, Identity>>,
     /// Of two plans at once, the log and the data directory must get the same.
     pub(super) founding: tokio::sync::Mutex<()>,
 }
@@ -59,7 +59,7 @@ impl Birthplace {
     /// A node has told who it is.
     pub(super) fn told(&self, from: NodeId, identity: Identity) {
         if identity.node == from {
-            locked(&self.heard).insert(from, identity);
+            self.heard.send_modify(|heard| drop(heard.insert(from, identity)));
         }
     }
 
@@ -189,34 +189,25 @@ impl Birthplace {
         question: &PeerMessage,
         will_do: impl Fn(&Identity) -> bool,
     ) -> Result<BTreeMap<NodeId, Identity>, String> {
-        let heard = || locked(&self.heard).clone();
-        for node in nodes {
-            locked(&self.heard).remove(node);
-        }
+        self.heard.send_modify(|heard| heard.retain(|node, _| !nodes.contains(node)));
+        let missing = |heard: &BTreeMap<NodeId, Identity>| {
+            Vec::from_iter(nodes.iter().filter(|node| !heard.get(node).is_some_and(&will_do)))
+        };
         let asking = async {
+            let mut heard = self.heard.subscribe();
             loop {
-                let answers = heard();
-                let missing: Vec<NodeId> = nodes
-                    .iter()
-                    .copied()
-                    .filter(|node| !answers.get(node).is_some_and(&will_do))
-                    .collect();
-                if missing.is_empty() {
-                    return answers.into_iter().filter(|(node, _)| nodes.contains(node)).collect();
+                for node in missing(&heard.borrow()) {
+                    let _ = self.shared.peers.control(*node, question);
                 }
-                for node in missing {
-                    let _ = self.shared.peers.control(node, question);
+                let answered = heard.wait_for(|heard| missing(heard).is_empty());
+                if let Ok(Ok(all)) = tokio::time::timeout(AGAIN, answered).await {
+                    return nodes.iter().map(|node| (*node, all[node].clone())).collect();
                 }
-                tokio::time::sleep(AGAIN).await;
             }
         };
         tokio::time::timeout(PATIENCE, asking).await.map_err(|_| {
-            let answers = heard();
-            let silent: Vec<String> = nodes
-                .iter()
-                .filter(|node| !answers.get(node).is_some_and(&will_do))
-                .map(ToString::to_string)
-                .collect();
+            let silent = missing(&self.heard.borrow());
+            let silent = Vec::from_iter(silent.iter().map(ToString::to_string));
             format!(
                 "no answer from {}; all founders must run and reach each other: see their logs",
                 silent.join(", ")

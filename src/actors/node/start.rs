@@ -45,7 +45,6 @@ use crate::net::tls::{Identity, Role};
 use crate::shard::NodeInfo;
 use crate::store::home::Home;
 use actix_rt::System;
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -180,7 +179,7 @@ async fn start(
         log: threads.log.clone(),
         host: OnceLock::new(),
         poller: OnceLock::new(),
-        heard: Mutex::new(BTreeMap::new()),
+        heard: watch::Sender::default(),
         founding: tokio::sync::Mutex::default(),
     });
     let admin = Arc::new(Admin {

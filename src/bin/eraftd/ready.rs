@@ -15,9 +15,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::net::TcpSocket;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 /// Between two rounds of questions.
 const PAUSE: Duration = Duration::from_millis(50);
@@ -50,6 +51,7 @@ pub(crate) async fn wait(
         clients.push((node.id, Arc::new(client.map_err(|error| trouble(&error))?)));
     }
     let begun = Instant::now();
+    let _ = timeout(STATUS, listening(&plan)).await;
     let mut said = begun;
     // A new cluster may use all that its nodes know a moment after its birth.
     let is_new = !plan.born;
@@ -96,6 +98,22 @@ pub(crate) async fn wait(
             report(&plan, &dir, begun.elapsed(), &living, &missing);
         }
         sleep(PAUSE).await;
+    }
+}
+
+/// Ends when all nodes have bound their ports, of which that of HTTP comes just before that of QUIC. A first packet of
+/// QUIC that is too early is repeated only after 0.3 and 0.9 s (RFC 9002, 6.2); TCP says at once that nobody listens.
+async fn listening(plan: &Plan) {
+    let connect = async |address| {
+        let socket = TcpSocket::new_v4()?;
+        // It may draw that very port for itself, and must not keep it from the node.
+        socket.set_reuseaddr(true)?;
+        socket.connect(address).await
+    };
+    for address in plan.nodes.iter().filter_map(|node| node.http.parse().ok()) {
+        while connect(address).await.is_err() {
+            sleep(PAUSE).await;
+        }
     }
 }
 
