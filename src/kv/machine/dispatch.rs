@@ -197,7 +197,7 @@ impl Machine {
         let mut is_stopped = false;
         for (at, command) in commands.iter().enumerate() {
             // A short one is left to what its entry foresees.
-            if commands.len() > FORESEEN_COMMANDS && at % FORESEEN_COMMANDS == 0 {
+            if !is_stopped && commands.len() > FORESEEN_COMMANDS && at % FORESEEN_COMMANDS == 0 {
                 self.foresee(rows, commands[at..].iter().take(FORESEEN_COMMANDS));
             }
             if is_stopped && command.is_write() {

@@ -1,5 +1,6 @@
-//! Tells the rows which keys the next commands name, and which nodes are written next. Most of what a small command
-//! costs is waiting for memory, and for many rows together the processor waits once. Nothing depends on it but speed.
+//! Tells the rows which keys the next commands name, which expire next, and which nodes are written next. Most of what
+//! a small command costs is waiting for memory, and for many rows together the processor waits once. Nothing depends on
+//! it but speed.
 //!
 //! For the nodes that the commands will read it goes on in `leaves`; while rows come from the disk, also in `scouting`.
 

@@ -7,11 +7,11 @@ use super::state::Machine;
 use crate::kv::Words;
 use crate::kv::hash::key_hash;
 use crate::kv::keys::{Collection, Kind};
-use crate::kv::tree::follow;
+use crate::kv::tree::{FOLLOWED_BYTES_MAX, follow};
 use crate::kv::types::{Named, named};
 use crate::rows::{PartKey, Rows};
 use bytes::Bytes;
-use std::cell::Cell;
+use std::cell::RefCell;
 
 /// Fewer elements gain less than it costs to look for them twice.
 const ELEMENTS_MIN: usize = 4;
@@ -40,12 +40,9 @@ impl Machine {
     /// For a command to call whenever it is about to wait for the disk, if it names many elements: each time the next of
     /// them are foreseen. It may be the first that waits, one of a script, or longer than what was foreseen.
     pub(super) fn on_wait(&self, rows: &impl Rows, words: &Words) -> Option<impl Fn()> {
-        let first = Cell::new(0);
-        (words.as_slice().len() >= WIDE_WORDS_MIN).then_some(move || {
-            let first = first.replace(first.get() + SLOW_ELEMENTS_MAX);
-            if first < words.as_slice().len() {
-                self.foresee_elements(rows, elements_of(words).skip(first).take(SLOW_ELEMENTS_MAX));
-            }
+        (words.as_slice().len() >= WIDE_WORDS_MIN).then(|| {
+            let left = RefCell::new(elements_of(words));
+            move || self.foresee_elements(rows, left.borrow_mut().by_ref().take(SLOW_ELEMENTS_MAX))
         })
     }
 
@@ -87,7 +84,7 @@ impl Machine {
         follow(rows, to_old_places, |(), _| ());
     }
 
-    /// A collection that has nodes, and the row of one of them.
+    /// A collection that has nodes, mostly small ones, and the row of one of them.
     fn large(&self, rows: &impl Rows, key: &Bytes) -> Option<(PartKey, Collection)> {
         let (bucket, epoch, row) = self.row_of(key).ok()?;
         if !rows.waits_for_disk() && !rows.is_at_hand(&row) {
@@ -95,7 +92,8 @@ impl Machine {
         }
         let held = rows.look(&row, |value| has_tree(&value).then(|| Held::read(value)))??;
         let held = held.and_then(|held| held.collection()).ok()??;
-        Some((self.layout.part(bucket, epoch, held.trunk().id, 0), held))
+        let are_small = held.bytes() / held.len().max(1) <= FOLLOWED_BYTES_MAX as u64;
+        are_small.then(|| (self.layout.part(bucket, epoch, held.trunk().id, 0), held))
     }
 }
 

@@ -38,7 +38,7 @@ pub(in crate::kv) use page::Page;
 use page::Seen;
 use search::{Seek, counted_child_of, place};
 pub(in crate::kv) use trunk::{Nodes, Trunk};
-pub(in crate::kv) use ways::follow;
+pub(in crate::kv) use ways::{FOLLOWED_BYTES_MAX, follow};
 
 /// A node that is larger is cut, unless it has too few cells.
 const NODE_BYTES_MAX: usize = 1024;

@@ -7,6 +7,9 @@ use super::{LEVELS_MAX, Tree, signposts};
 use crate::rows::{PartKey, Rows, part_beside};
 use std::collections::BTreeSet;
 
+/// A larger node takes longer to read than to wait for, and may not be kept until its command comes.
+pub(in crate::kv) const FOLLOWED_BYTES_MAX: usize = 64 * 1024;
+
 /// A key, and the node that it has come to.
 pub(in crate::kv) struct Way<T> {
     row: PartKey,
@@ -31,7 +34,8 @@ impl Tree {
     }
 }
 
-/// Goes all ways to their ends, and shows the values that are wanted. `found` must not come back to the rows.
+/// Goes all ways to their ends, or until one meets a large node, and shows the values that are wanted. `found` must not
+/// come back to the rows.
 pub(in crate::kv) fn follow<T>(
     rows: &impl Rows,
     mut ways: Vec<Way<T>>,
@@ -60,10 +64,16 @@ pub(in crate::kv) fn follow<T>(
         } else {
             rows.warm_nodes(next);
         }
+        let mut goes_on = true;
         ways.retain_mut(|way| {
-            let look = || rows.look(&way.row, |page| way.pass(&page, &mut found));
-            let child = (is_slow || rows.is_at_hand(&way.row)).then(look).flatten().flatten();
-            child.map(|child| way.row = part_beside(&way.row, child)).is_some()
+            if !goes_on || !(is_slow || rows.is_at_hand(&way.row)) {
+                return false;
+            }
+            let child = rows.look(&way.row, |page| {
+                goes_on = page.len() <= FOLLOWED_BYTES_MAX;
+                way.pass(&page, &mut found)
+            });
+            child.flatten().map(|child| way.row = part_beside(&way.row, child)).is_some()
         });
     }
 }

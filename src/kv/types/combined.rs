@@ -10,10 +10,10 @@ use super::walk::{
     Walk, check_combined, is_walked, kept_max,
 };
 use crate::kv::answer::{Answer, Fault, check_time};
-use crate::kv::flow::{Head, Shape};
+use crate::kv::flow::Shape;
 use crate::kv::keys::{Collection, Entry, Gathered, Ground, Heap, Keys, Kind, Value};
 use crate::kv::number;
-use crate::kv::reply::{Reply, ReplyError};
+use crate::kv::reply::ReplyError;
 use crate::kv::tree::Element;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -370,9 +370,7 @@ fn show(keys: &mut dyn Keys, words: &[Bytes], how: Combine) -> Answer {
         }
         Some((true, _)) => {
             let elements = count_combined(keys, &wanted, how)? * width;
-            if elements > 0 {
-                return Ok(Reply::Begins(Head { shape, elements }));
-            }
+            return Gathered::new(keys.open(first)?.1).of_length(elements, shape);
         }
         Some((false, room)) => {
             let (mut passes, mut is_wanted) = (Passes::new(room, (0, usize::MAX)), true);

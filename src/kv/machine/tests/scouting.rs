@@ -9,6 +9,9 @@ use bytes::Bytes;
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeSet;
 
+/// A larger row is never at hand.
+const KEPT_BYTES_MAX: usize = 128 * 1024;
+
 /// Rows that are at hand once they were read. Those that were foreseen together take one wait.
 #[derive(Default)]
 struct OnDisk {
@@ -42,7 +45,8 @@ impl Rows for OnDisk {
     }
 
     fn is_at_hand(&self, key: &[u8]) -> bool {
-        self.at_hand.borrow().contains(key)
+        let is_small = || self.rows.get(key).is_none_or(|row| row.len() <= KEPT_BYTES_MAX);
+        self.at_hand.borrow().contains(key) && is_small()
     }
 
     fn put(&mut self, key: Vec<u8>, value: Bytes) {
@@ -104,16 +108,10 @@ fn so_do_wide_commands_ranges_and_removals_at_the_same_effort() {
                 Command::Together { watched: Vec::new(), commands: vec![command.clone()] };
             entry.push(if at % 2 == 0 { &command } else { &together }, None);
         }
-        let (entry, what) = (entry.finish(), format!("{:.30}", lines[0]));
-        let mut disk = OnDisk { rows: std::mem::take(&mut slow.rows), ..OnDisk::default() };
-        let replies = slow.machine.apply(&mut disk, slow.machine.applied().next(), &entry).unwrap();
-        assert!(replies == quick.apply(&entry), "{what}");
-        let (read, waits) = (disk.at_hand.borrow().len(), disk.waits.get());
+        let what = format!("{:.30}", lines[0]);
+        let (read, waits) = apply([&mut quick, &mut slow], &entry.finish(), 0, &what);
         assert!(read > 100 && waits < read / 4, "{what}: {waits} waits for {read} rows");
-        let [spent, usual] = [&slow, &quick].map(|it| it.machine.runaways.spent.get());
-        assert!(spent == usual && spent > 0, "{what}: {spent}, not {usual}");
         assert_eq!(slow.machine.take_notices(), quick.machine.take_notices(), "hits count once");
-        slow.rows = disk.rows;
     }
     assert!(slow.dump() == quick.dump());
 }
@@ -182,21 +180,61 @@ fn so_do_long_transactions_many_keys_of_a_slot_and_what_expires() {
     assert!(slow.dump() == quick.dump() && slow.machine.take_notices().expired_fields == 500);
 }
 
+#[test]
+fn little_is_read_ahead_in_vain() {
+    let [mut quick, mut slow] = [(); 2].map(|()| {
+        let (mut replica, value) = (with_a_large_set(), "v".repeat(2 * KEPT_BYTES_MAX));
+        let fields = Vec::from_iter((0..100).map(|at| format!("f{at} v")));
+        replica.run(command(&format!("HSET mixed large {value} {}", fields.join(" "))));
+        (0..40).for_each(|at| _ = replica.run(command(&format!("HSET huge f{at} {value}"))));
+        replica
+    });
+    let mut run = |command| apply_one([&mut quick, &mut slow], &command, 0);
+    let (_, waits) = run(command(&format!("HMGET mixed{}", " large".repeat(20))));
+    assert!(waits < 30, "a value that is not kept is read {waits} times for 20");
+    let fields = Vec::from_iter((0..40).map(|at| format!("f{at}")));
+    let (read, _) = run(command(&format!("SMISMEMBER huge {}", fields.join(" "))));
+    assert!(read < 5, "{read} large rows for a command that fails");
+    let limit = ["ZCARD large".into(), format!("SET k {}", "v".repeat(999))];
+    let lines =
+        limit.into_iter().chain((0..40_000).step_by(10).map(|at| format!("ZREM large m{at}")));
+    let commands = lines.map(|line| command(&line)).collect();
+    let (read, _) = run(Command::Together { watched: Vec::new(), commands });
+    assert!(read < 400, "{read} rows behind a limit");
+}
+
 fn command(line: &str) -> Command {
     parsed(&Vec::from_iter(line.split(' ')))
 }
 
-/// Applies it to both: to the second on a disk that is known to be slow after so many waits.
-fn wait_together([quick, slow]: [&mut Replica; 2], command: &Command, unnoticed: usize) {
-    let mut entry = EntryBuilder::new(UnixMillis(slow.time)).of_level(LEVEL_NEWEST);
+fn wait_together(both: [&mut Replica; 2], command: &Command, unnoticed: usize) {
+    let (read, waits) = apply_one(both, command, unnoticed);
+    assert!(read > 100 && waits < read / 3, "{}: {waits} waits for {read} rows", begin(command));
+}
+
+fn begin(command: &Command) -> String {
+    format!("{:.150}", format!("{command:?}"))
+}
+
+fn apply_one(both: [&mut Replica; 2], command: &Command, unnoticed: usize) -> (usize, usize) {
+    let mut entry = EntryBuilder::new(UnixMillis(both[1].time)).of_level(LEVEL_NEWEST);
     entry.push(command, None);
-    let (entry, what) = (entry.finish(), format!("{:.150}", format!("{command:?}")));
+    apply(both, &entry.finish(), unnoticed, &begin(command))
+}
+
+/// Applies it to both, which must do the same at the same effort: to the second on a disk that is known to be slow after
+/// so many waits. How many rows that one has read, and how often it has waited.
+fn apply(
+    [quick, slow]: [&mut Replica; 2],
+    entry: &Bytes,
+    unnoticed: usize,
+    what: &str,
+) -> (usize, usize) {
     let mut disk = OnDisk { rows: std::mem::take(&mut slow.rows), unnoticed, ..OnDisk::default() };
-    let replies = slow.machine.apply(&mut disk, slow.machine.applied().next(), &entry).unwrap();
-    assert!(replies == quick.apply(&entry), "{what}");
-    let (read, waits) = (disk.at_hand.borrow().len(), disk.waits.get());
-    assert!(read > 100 && waits < read / 3, "{what}: {waits} waits for {read} rows");
+    let replies = slow.machine.apply(&mut disk, slow.machine.applied().next(), entry).unwrap();
+    assert!(replies == quick.apply(entry), "{what}");
     let [spent, usual] = [&slow, &quick].map(|it| it.machine.runaways.spent.get());
     assert!(spent == usual && spent > 0, "{what}: {spent}, not {usual}");
     slow.rows = disk.rows;
+    (disk.at_hand.into_inner().len(), disk.waits.get())
 }
