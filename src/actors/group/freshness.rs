@@ -5,7 +5,8 @@
 //!              asks the leader          answered                applied that far
 //!   Unknown ───────────────────► Asked ─────────► Behind(index) ────────────────► Fresh
 //!      ▲                           │ no answer                                      │
-//!      └───────────────────────────┴──────────── another leader ◄───────────────────┘
+//!      ├───────────────────────────┴──────────── another leader ◄───────────────────┘
+//!      └─── installed ─── Awaiting(index) ◄─── takes the offer of a snapshot, in any state
 //! ```
 //!
 //! The question is that of a linearizable read (ReadIndex), which every leader answers to every
