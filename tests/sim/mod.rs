@@ -36,6 +36,7 @@ mod coverage;
 mod folders;
 mod happen;
 mod helpers;
+mod lives;
 mod movers;
 mod nemesis;
 mod network;

@@ -1,18 +1,20 @@
 //! From a merged configuration to the settings of a node: what is missing or makes no sense is said here, with
 //! the flag's name, before anything is opened.
 
+mod addresses;
+
 use crate::config::Config;
 use crate::host_port::{Cluster, HostPort};
 use crate::trouble::Trouble;
+use addresses::{announced, own_entry, refuse_public, refuse_same};
 use eraft::actors::node::{DashboardPort, NodeSettings, Published, RedisTls};
 use eraft::ids::NodeId;
 use eraft::limits;
 use eraft::net::tls::Role;
-use eraft::shard::Address;
 use nix::sched::{CpuSet, sched_getaffinity};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::Duration;
 
 /// Above the plain port by this much is the cluster port, unless another is given.
@@ -262,92 +264,6 @@ fn snapshot_rate(mib: Option<u32>) -> Result<u64, Trouble> {
         )),
         Some(mib) => Ok(u64::from(mib) * 1024 * 1024),
     }
-}
-
-fn own_entry(cluster: &Cluster, node: u32) -> Result<&HostPort, Trouble> {
-    let own = cluster.0.get(&node).ok_or_else(|| {
-        let named: Vec<String> = cluster.0.keys().map(ToString::to_string).collect();
-        Trouble::new(format!(
-            "--cluster does not name this node, {node} (it names {}); add {node}=HOST:PORT, or correct --node-id",
-            if named.is_empty() { "nobody".into() } else { named.join(", ") }
-        ))
-    })?;
-    if is_unspecified(&own.host) {
-        return Err(Trouble::new(format!(
-            "--cluster {node}={own}: others cannot reach {}; give this node's name or address",
-            own.host
-        )));
-    }
-    Ok(own)
-}
-
-/// The host in `--advertise`, without brackets.
-fn advertised(text: &str) -> Result<String, Trouble> {
-    let host = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
-    let without_zone = host.split_once('%').map_or(host, |(address, _)| address);
-    if host.contains(':') && without_zone.parse::<Ipv6Addr>().is_err() {
-        return Err(Trouble::new(format!(
-            "--advertise {text}: give a host alone; each port keeps its number"
-        )));
-    }
-    Ok(host.to_owned())
-}
-
-/// How others reach a port of this node.
-fn announced(
-    flag: &str,
-    asked: &HostPort,
-    address: SocketAddr,
-    own: Option<&HostPort>,
-    advertise: Option<&str>,
-) -> Result<String, Trouble> {
-    let text = match (advertise, own) {
-        (Some(host), _) => HostPort { host: advertised(host)?, port: asked.port }.to_string(),
-        // The founders' list says how this one is reached, also through a mapped port.
-        (None, Some(own)) if flag == "--quic" => own.to_string(),
-        (None, Some(own)) if address.ip().is_unspecified() => {
-            HostPort { host: own.host.clone(), port: asked.port }.to_string()
-        }
-        (None, _) => asked.to_string(),
-    };
-    let refused = |why: &str| {
-        Trouble::new(format!("--advertise: {text:?} is no address that others can reach{why}"))
-    };
-    match Address::parse(&text) {
-        Ok(parsed) if is_unspecified(parsed.host) => Err(refused("")),
-        Ok(_) => Ok(text),
-        Err(error) => Err(refused(&format!(": {error}"))),
-    }
-}
-
-fn is_unspecified(host: &str) -> bool {
-    host.parse::<IpAddr>().is_ok_and(|ip| ip.is_unspecified())
-}
-
-fn refuse_public(address: SocketAddr) -> Result<(), Trouble> {
-    if address.ip().to_canonical().is_loopback() {
-        return Ok(());
-    }
-    Err(Trouble::new(format!(
-        "refusing to serve Redis clients on {address}, which is reached from other machines, without both a \
-         password (--requirepass) and TLS (--redis-tls-cert, --redis-tls-key); if that network is trusted, say \
-         --insecure-public"
-    )))
-}
-
-/// Two TCP ports of one node cannot be the same.
-fn refuse_same(listen: &[SocketAddr; 4]) -> Result<(), Trouble> {
-    let [_, redis, cluster, http] = listen;
-    for (one, a, other, b) in [
-        ("--redis", redis, "--redis-cluster", cluster),
-        ("--redis", redis, "--http", http),
-        ("--redis-cluster", cluster, "--http", http),
-    ] {
-        if a == b {
-            return Err(Trouble::new(format!("{one} and {other} cannot both listen on {a}")));
-        }
-    }
-    Ok(())
 }
 
 #[cfg(test)]

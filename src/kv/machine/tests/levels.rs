@@ -1,11 +1,11 @@
 //! What a feature level changes, entries of the one before do not.
 
+mod scripts;
+
 use super::{Replica, START, b, bulk, error, get, parsed, set, set_for, words};
 use crate::database::stored;
-use crate::kv::functions::{FunctionCommand, Policy};
 use crate::kv::machine::budget::Budget;
-use crate::kv::{ClusterWide, Command, EntryBuilder, Reply, ScriptCommand, SessionRef, Words};
-use crate::rdb;
+use crate::kv::{ClusterWide, Command, EntryBuilder, Reply, SessionRef, Words};
 use crate::time::UnixMillis;
 use bytes::Bytes;
 
@@ -18,72 +18,6 @@ fn names_are_found_among_different_scores() {
         assert_eq!([8, 7].map(|level| replica.run_at(level, command)), [2, 0].map(Reply::Integer));
     }
     assert_eq!(replica.read(&script), Reply::Integer(2));
-}
-
-#[test]
-fn scripts_are_answered_as_in_redis() {
-    let mut replica = Replica::new();
-    let mut both = |text| [7, 8].map(|level| replica.run_at(level, &parsed(&["EVAL", text, "0"])));
-    assert!(matches!(both("return redis.call('wait',1,0)"), [Reply::Error(_), Reply::Integer(0)]));
-    assert_eq!(both("return {big_number='1\\n2'}"), [bulk("1\n2"), Reply::BigNumber("1 2".into())]);
-    let knows = both("return redis.call('command','info','swapdb')[1] and 1 or 0");
-    assert_eq!(knows, [0, 1].map(Reply::Integer));
-    let refusals = both("redis.call('cluster','reset')");
-    assert_eq!(refusals.map(|it| error(&it).contains("not allowed")), [false, true]);
-}
-
-#[test]
-fn a_function_registers_none() {
-    let mut replica = Replica::new();
-    let text =
-        "#!lua name=l\nredis.register_function('f', function() redis.register_function() end)";
-    replica.run_at(8, &FunctionCommand::Load(b(text), Policy::Append).into());
-    let refusals = [8, 9].map(|level| replica.run_at(level, &parsed(&["FCALL", "f", "0"])));
-    assert_eq!(refusals.map(|it| error(&it).contains("a nil value")), [false, true]);
-}
-
-/// Restores thirty libraries, each of which does this with a text `s` of 1 MiB while it loads.
-fn restore(work: &str) -> Command {
-    let mut writer = rdb::Writer::default();
-    for at in 0..30 {
-        writer.library(&b(&format!(
-            "#!lua name=l{at}\nredis.register_function('f{at}', type) \
-             local s = 'x' for i = 1, 20 do s = s .. s end {work}"
-        )));
-    }
-    let dump = rdb::sealed(writer.bytes, rdb::VERSION_OF_FUNCTIONS).into();
-    FunctionCommand::Restore(dump, Policy::Append).into()
-}
-
-#[test]
-fn the_libraries_of_a_dump_share_their_steps() {
-    let (mut replica, restore) = (Replica::new(), restore("for i = 1, 25 do local t = s .. s end"));
-    assert!(error(&replica.run_at(8, &restore)).contains("too long together"));
-    assert_eq!(replica.run_at(7, &restore), Reply::Ok);
-}
-
-#[test]
-fn the_libraries_of_a_dump_share_their_effort() {
-    let (mut replica, restore) = (Replica::new(), restore("for i = 1, 400 do rawequal(s, s) end"));
-    assert!(error(&replica.run_at(12, &restore)).contains("too long together"));
-    assert_eq!(replica.run_at(11, &restore), Reply::Ok);
-}
-
-#[test]
-fn scripts_have_any_number_of_statements() {
-    let calls = "redis.call('incr', 'count')\n".repeat(1_000);
-    let library = format!("#!lua name=l\nredis.register_function('f', function() {calls} end)");
-    for command in [
-        parsed(&["EVAL", &calls, "0"]),
-        parsed(&["EVAL_RO", &format!("if false then {calls} end"), "0"]),
-        parsed(&["EVAL", "assert(loadstring(ARGV[1]))()", "0", &calls]),
-        Command::Script(ScriptCommand::Load(b(&calls))),
-        FunctionCommand::Load(b(&library), Policy::Append).into(),
-    ] {
-        let [before, now] = [9, 10].map(|level| Replica::new().run_at(level, &command));
-        assert!(error(&before).contains("too many parts"), "{before:?}");
-        assert!(!matches!(now, Reply::Error(_)), "{now:?}");
-    }
 }
 
 #[test]
@@ -134,14 +68,6 @@ fn what_has_a_limit_reads_no_further() {
 }
 
 #[test]
-fn a_script_ends_when_its_commands_have_taken_too_long() {
-    let mut replica = Replica::new();
-    let script = parsed(&["EVAL", "for _ = 1, 90000 do redis.pcall('scan', 0) end return 1", "0"]);
-    assert_eq!(replica.run_at(10, &script), Reply::Integer(1));
-    assert!(error(&replica.run_at(11, &script)).contains("ran for too long"));
-}
-
-#[test]
 fn what_a_command_goes_through_counts_though_its_reply_is_short() {
     let mut replica = Replica::new();
     let numbers = Vec::from_iter((0..200).map(|at| format!("{at} {at}"))).join(" ");
@@ -169,44 +95,6 @@ fn what_a_command_goes_through_counts_though_its_reply_is_short() {
     ] {
         assert!(effort(line) > 3 * of_one, "{line}");
     }
-}
-
-#[test]
-fn what_libraries_of_lua_go_through_counts() {
-    let mut replica = Replica::new();
-    // It takes no step for the bytes of its format.
-    let text =
-        "local f = ('x'):rep(8e6) for _ = 1, 40 do pcall(struct.size, 's' .. f) end return 1";
-    let script = parsed(&["EVAL", text, "0"]);
-    assert_eq!(replica.run_at(10, &script), Reply::Integer(1));
-    assert!(error(&replica.run_at(11, &script)).contains("ran for too long"));
-}
-
-#[test]
-fn what_one_step_of_a_script_goes_through_counts() {
-    let text = "local s = ('x'):rep(8e6) for _ = 1, 1300 do rawequal(s, s) end return 1";
-    let script = parsed(&["EVAL", text, "0"]);
-    assert_eq!(Replica::new().run_at(11, &script), Reply::Integer(1));
-    assert!(error(&Replica::new().run_at(12, &script)).contains("ran for too long"));
-}
-
-#[test]
-fn a_reply_that_takes_too_long_to_make_is_not_cut_short() {
-    // Each walk through the set takes a step for eight fields that are gone.
-    let text = "local set, all = {}, {} for i = 1, 4e5 do set[-i] = true end
-        for i = 2, 4e5 - 1 do set[-i] = nil end
-        for i = 1, 500 do all[i] = {set = set} end return all";
-    let script = parsed(&["EVAL", text, "0"]);
-    let Reply::Array(sets) = Replica::new().run_at(11, &script) else { panic!("no list") };
-    assert_ne!(sets.first(), sets.last(), "old entries are applied as they were");
-    assert!(error(&Replica::new().run_at(12, &script)).contains("took too long to make"));
-}
-
-#[test]
-fn a_script_adds_fractions_as_clients_do() {
-    let text = "redis.call('set', 'k', '1e30') return redis.call('incrbyfloat', 'k', 1)";
-    let sums = [10, 11].map(|level| Replica::new().run_at(level, &parsed(&["EVAL", text, "0"])));
-    assert_eq!(sums, ["0", "1"].map(|last| bulk(&format!("1{}{last}", "0".repeat(29)))));
 }
 
 #[test]
@@ -341,26 +229,6 @@ fn pending_entries_of_one_consumer_do_not_cost_the_names_of_all() {
 }
 
 #[test]
-fn a_script_that_clears_up_may_run_for_longer() {
-    // About 1,200 steps for each key.
-    let clears =
-        "for key = 1, 20000 do for idle = 1, 1200 do end redis.call('DEL', key) end return 1";
-    let churns = "while true do redis.call('SET', 'new', 1) redis.call('DEL', 'new') \
-                  for idle = 1, 1000 do end redis.call('INCR', 'turns') end";
-    let [before, now] = [16, 17].map(|level| {
-        let mut replica = Replica::new();
-        let mut run = |text| replica.run_at(level, &parsed(&["EVAL", text, "0"]));
-        run("for key = 1, 20000 do redis.call('SET', key, 1) end");
-        run(churns);
-        (run(clears) == Reply::Integer(1), replica.read(&get("turns")))
-    });
-    assert_eq!((before.0, now.0), (false, true));
-    let Reply::Bulk(turns) = &now.1 else { panic!("{:?}", now.1) };
-    assert!(turns.len() >= "10000".len(), "too few removals to earn anything: {turns:?}");
-    assert_eq!(before.1, now.1, "to remove what it has made earns nothing");
-}
-
-#[test]
 fn scores_are_added_from_the_smallest_set_on() {
     let sums = [16, 17].map(|level| {
         let mut replica = Replica::new();
@@ -399,14 +267,6 @@ fn a_group_does_not_lag_by_what_was_trimmed_before_it() {
         });
         assert_eq!(found, lags.map(Reply::Integer));
     }
-}
-
-#[test]
-fn a_function_with_dots_has_arg() {
-    let mut replica = Replica::new();
-    let script = parsed(&["EVAL", "return (function(...) return arg.n end)(1, nil)", "0"]);
-    assert!(error(&replica.run_at(18, &script)).contains("nonexistent global variable 'arg'"));
-    assert_eq!(replica.run_at(19, &script), Reply::Integer(2));
 }
 
 #[test]
@@ -455,15 +315,6 @@ fn a_small_set_comes_in_one_step_of_a_scan() {
     replica.run(words("SADD s a b c d e f g h i j k l"));
     let script = parsed(&["EVAL", "return #redis.call('sscan','s',0)[2]", "0"]);
     assert_eq!([21, 22].map(|level| replica.run_at(level, &script)), [10, 12].map(Reply::Integer));
-}
-
-#[test]
-fn a_script_may_go_through_a_list_for_as_long_as_it_has_time() {
-    let (mut replica, item) = (Replica::new(), "x".repeat(200));
-    replica.run(words(&format!("RPUSH l{}", format!(" {item}").repeat(25_000))));
-    let text = "for i = 1, 100 do redis.call('lrem','l',1,'absent') end return 1";
-    let replies = [21, 22].map(|level| replica.run_at(level, &parsed(&["EVAL", text, "0"])));
-    assert!(matches!(replies, [Reply::Error(_), Reply::Integer(1)]), "{replies:?}");
 }
 
 #[test]
