@@ -7,6 +7,7 @@ use crate::actors::ear::{Ear, Heard};
 use crate::database::shown;
 use crate::ids::{GroupId, Index};
 use crate::kv::acl::Rights;
+use crate::limits;
 use crate::lock::locked;
 use bytes::Bytes;
 use std::borrow::Cow;
@@ -103,6 +104,10 @@ struct Table {
 impl Table {
     /// Whether that is new.
     fn note(&mut self, id: u64, key: &[u8]) -> bool {
+        // Data among a script's KEYS, which nobody can change.
+        if key.len() > limits::KEY_BYTES_MAX {
+            return false;
+        }
         // A copy, or it would keep all of the buffer that it came in.
         let readers = self.readers.entry(Bytes::copy_from_slice(key)).or_default();
         if readers.is_empty() {

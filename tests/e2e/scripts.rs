@@ -11,6 +11,7 @@ use crate::cluster::Cluster;
 use crate::gate;
 use crate::reply::Reply;
 use crate::resp::request;
+use crate::talk::eventually;
 
 #[test]
 fn a_script_runs_once_whatever_its_error_says() {
@@ -86,4 +87,29 @@ fn a_transaction_finds_a_script_that_was_sent_to_another_group() {
     }
     cluster.client(1).line("SCRIPT FLUSH");
     assert!(twice("b").to_string().contains("NOSCRIPT"));
+}
+
+#[test]
+fn data_in_keys_may_be_longer_than_a_key() {
+    let cluster = Cluster::start_plain(gate::half());
+    let data = "d".repeat(300_000);
+    let (keep, misuse) =
+        ("return redis.call('hset', KEYS[1], 'f', KEYS[2])", "return redis.call('get', KEYS[1])");
+    for (node, database) in [(1, 0), (2, 1), (3, 2)] {
+        let mut client = cluster.client(node);
+        assert!(client.line(&format!("SELECT {database}")).is_ok());
+        assert!(client.line("CLIENT TRACKING ON").is_ok());
+        assert_eq!(client.command(&["EVAL", keep, "2", "h", &data]), Reply::Integer(1));
+        assert!(client.line("HGET h f").text() == data);
+        for command in ["EVAL", "EVAL_RO"] {
+            let length = client.command(&[command, "return #KEYS[1]", "1", &data]);
+            assert_eq!(length, Reply::Integer(300_000));
+            let refusal = client.command(&[command, misuse, "1", &data]).to_string();
+            assert!(refusal.starts_with("-ERR key is larger than"), "{refusal}");
+        }
+        assert!(client.line("DEL h") == Reply::Integer(1));
+        eventually("the data is not tracked", || {
+            client.line("INFO stats").text().contains("tracking_total_keys:0")
+        });
+    }
 }

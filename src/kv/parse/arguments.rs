@@ -36,6 +36,11 @@ pub(super) fn key(word: &Bytes) -> Answer<Bytes> {
     if word.len() > KEY_BYTES_MAX {
         return Err(ReplyError::err(format!("{}{KEY_BYTES_MAX} bytes", exceeded::KEY)));
     }
+    declared(word)
+}
+
+/// One of a script's KEYS. It may be too long for a key, until a command uses it as one: rspamd passes its data there.
+pub(super) fn declared(word: &Bytes) -> Answer<Bytes> {
     if database::split(word).0 > 0 {
         let text = format!("{}: use SELECT for other databases", exceeded::RESERVED);
         return Err(ReplyError::err(text));

@@ -1,6 +1,6 @@
 //! EVAL, FCALL and their kin, SCRIPT and FUNCTION.
 
-use super::arguments::{Answer, integer, is, keys, shown};
+use super::arguments::{Answer, declared, integer, is, shown};
 use super::parsed::{Parsed, Resolved};
 use super::parts::fitting;
 use crate::kv::eval::check_size;
@@ -35,7 +35,7 @@ pub(super) fn parse(found: Resolved, arguments: &[Bytes]) -> Answer<Parsed> {
     let eval = Eval {
         name: if is_by_name { Digest::parse(script).unwrap_or(NOBODY) } else { Digest::of(script) },
         text: (!is_by_name).then(|| script.clone()),
-        keys: keys(names)?,
+        keys: names.iter().map(declared).collect::<Answer<_>>()?,
         arguments: words.to_vec(),
         is_read_only,
         random: 0,
