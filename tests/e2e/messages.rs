@@ -53,6 +53,31 @@ fn messages_reach_listeners_at_every_node() {
     }
 }
 
+#[test]
+fn the_cluster_ports_together_tell_of_each_listener_once() {
+    let cluster = Cluster::start_steady();
+    cluster.wait_until_settled();
+    let (leader, sharded) = cluster.led_key();
+    let home = leader % NODES + 1;
+    let mut listener = cluster.cluster_client(home);
+    for line in ["SUBSCRIBE news", "PSUBSCRIBE n*", &format!("SSUBSCRIBE {sharded}")] {
+        listener.line(line);
+    }
+    for (line, told_at, nobody) in [
+        ("PUBSUB NUMSUB news", home, ":0]"),
+        ("PUBSUB NUMPAT", home, ":0"),
+        ("PUBSUB CHANNELS", home, "[]"),
+        (&format!("PUBSUB SHARDNUMSUB {sharded}"), leader, ":0]"),
+        ("PUBSUB SHARDCHANNELS", leader, "[]"),
+    ] {
+        for node in 1..=NODES {
+            let tells = |mut client: Client| !client.line(line).to_string().ends_with(nobody);
+            assert_eq!(tells(cluster.cluster_client(node)), node == told_at, "{line} at {node}");
+            assert!(tells(cluster.client(node)), "{line} at the plain port of {node}");
+        }
+    }
+}
+
 /// Adds a word to a list and publishes it, at one moment.
 fn log_and_publish(client: &mut Client, word: &str, by_script: bool) {
     const SCRIPT: &str =

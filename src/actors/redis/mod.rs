@@ -26,6 +26,7 @@ mod info;
 mod keyspace;
 mod kind;
 mod latency;
+mod listeners;
 mod login;
 mod memory;
 mod output;

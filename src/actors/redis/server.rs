@@ -3,44 +3,11 @@
 use super::caller::Caller;
 use super::held::Held;
 use super::memory::Memory;
-use super::{acl, cluster, info, keyspace, sentinel, settings, shardgroup};
-use crate::actors::rounds::{Round, await_peers};
+use super::{acl, cluster, info, keyspace, listeners, sentinel, settings, shardgroup};
 use crate::actors::tallies;
-use crate::kv::acl::Rights;
 use crate::kv::parse::ServerCommand;
-use crate::kv::{Command, Question, Reply, ReplyError};
-use crate::net::message::Tally;
+use crate::kv::{Command, Reply, ReplyError};
 use crate::shard::{ClusterView, ConfigQuery, ConfigReply, Table};
-use std::collections::BTreeSet;
-
-/// What all nodes together say about those who listen.
-fn pubsub(question: &Question, tallies: Vec<Tally>, limits: Option<&Rights>) -> Reply {
-    let (mut names, mut numbers) = (BTreeSet::new(), Vec::new());
-    for tally in tallies {
-        match tally {
-            Tally::Names(more) => names.extend(more),
-            Tally::Numbers(more) => {
-                numbers.resize(numbers.len().max(more.len()), 0);
-                numbers.iter_mut().zip(more).for_each(|(number, more)| *number += more);
-            }
-        }
-    }
-    let count = |number: u64| Reply::Integer(i64::try_from(number).unwrap_or(i64::MAX));
-    match question {
-        Question::Listeners { channels, .. } => {
-            let both = channels.iter().zip(numbers);
-            Reply::Array(
-                both.flat_map(|(name, number)| [Reply::Bulk(name.clone()), count(number)])
-                    .collect(),
-            )
-        }
-        Question::Patterns => count(names.len() as u64),
-        Question::Channels { .. } | Question::Publish(_) => {
-            names.retain(|name| limits.is_none_or(|rights| rights.sees_channel(name)));
-            Reply::Array(names.into_iter().map(Reply::Bulk).collect())
-        }
-    }
-}
 
 pub(super) async fn run(caller: &Caller, command: ServerCommand, room: &mut Held) -> Reply {
     let shared = caller.router.shared();
@@ -76,11 +43,7 @@ pub(super) async fn run(caller: &Caller, command: ServerCommand, room: &mut Held
         ServerCommand::Role => info::replication::role(caller),
         ServerCommand::LastSave => Reply::Integer((shared.wall().0 / 1_000).cast_signed()),
         ServerCommand::Time => Reply::time(shared.wall_micros()),
-        ServerCommand::PubSub(question) => {
-            await_peers(&shared).await;
-            let tallies = Round::begin(&shared, question.clone()).finish().await;
-            pubsub(&question, tallies, caller.login.limits())
-        }
+        ServerCommand::PubSub(question) => listeners::ask(caller, question).await,
         // Every write that was answered is on a majority: there is nothing to wait for.
         ServerCommand::Wait { .. } => followers(caller).unwrap_or_else(Reply::from),
         ServerCommand::WaitAof => followers(caller)
