@@ -21,6 +21,9 @@ pub struct BucketRange {
 }
 
 impl BucketRange {
+    /// Every bucket.
+    pub(crate) const ALL: Self = Self { first: Bucket(0), last: Bucket(BUCKETS - 1) };
+
     /// How many buckets it spans.
     #[must_use]
     pub fn count(self) -> u32 {

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use crate::cluster::Cluster;
 use crate::gate;
 use crate::helpers::{GROUP, places};
+use crate::moves;
 use crate::nodes::{NODES, Nodes};
 use crate::reply::Reply;
 use crate::resp::{Client, slot};
@@ -261,6 +262,32 @@ fn the_cluster_port_takes_what_cluster_clients_send() {
 }
 
 #[test]
+fn what_has_no_key_has_no_slot() {
+    let cluster = Cluster::start_plain(gate::half().steady());
+    let leader = cluster.wait_until_settled().group(1).leader.expect("it is settled");
+    let exec = |node, lines: &[&str]| {
+        let mut client = cluster.cluster_client(node);
+        ["MULTI"].iter().chain(lines).for_each(|line| _ = client.line(line));
+        client.line("EXEC").to_string()
+    };
+    let script = "EVAL return(7) 0";
+    assert_eq!(exec(leader, &[script, "SET a 1", "DBSIZE", "INCR a"]), "[:7, +OK, :1, :2]");
+    assert!(exec(leader, &["SET a 1", script, "SET b 1"]).starts_with("-CROSSSLOT"));
+    for node in 1..=NODES {
+        assert_eq!(cluster.cluster_client(node).line(script), Reply::Integer(7), "node {node}");
+        assert_eq!(exec(node, &[script]), "[:7]", "node {node}");
+        let mut client = cluster.cluster_client(node);
+        client
+            .send(format!("{script}\r\n{script}\r\nGET a\r\n{script}\r\n").as_bytes())
+            .expect("it reads");
+        let replies = [(); 4].map(|()| next(&mut client));
+        assert_eq!(replies.iter().filter(|it| *it == ":7").count(), 3, "node {node}: {replies:?}");
+        let with_key = exec(node, &[script, "GET a"]);
+        assert_eq!(with_key.starts_with("-MOVED"), node != leader, "node {node}: {with_key}");
+    }
+}
+
+#[test]
 fn after_readonly_every_replica_answers_reads() {
     let cluster = Cluster::shared();
     cluster.wait_until_settled();
@@ -274,9 +301,72 @@ fn after_readonly_every_replica_answers_reads() {
         assert_eq!(reader.line("LLEN readonly"), Reply::Integer(2), "node {node}");
         let whole = Reply::Array(vec![Reply::Bulk(element.clone().into_bytes()); 2]);
         assert!(reader.line("LRANGE readonly 0 -1") == whole, "node {node}");
+        let stream = format!("readonly:{node}");
+        says(&mut reader, &format!("XREAD BLOCK 5 STREAMS {stream} $"), "nil");
+        reader.send(format!("XREAD BLOCK 0 STREAMS {stream} 0\r\n").as_bytes()).expect("it reads");
+        eventually("it waits", || {
+            let clients = cluster.client(node).line("CLIENT LIST").text();
+            clients.lines().any(|it| it.contains("flags=b") && it.contains("cmd=xread"))
+        });
+        says(&mut writer, &format!("XADD {stream} 7-1 f v"), "7-1");
+        assert!(next(&mut reader).contains("7-1"), "node {node}");
         redirects += u16::from(reader.line("PERSIST readonly").to_string().contains("MOVED "));
     }
     assert_eq!(redirects, NODES - 1, "writes go to the leader");
+}
+
+#[test]
+fn a_scan_misses_no_key_when_leads_move() {
+    let cluster = Cluster::start_steady();
+    let status = cluster.wait_until_settled();
+    let [first, second] = [1, 2].map(|group| status.group(group).leader.expect("it is settled"));
+    let give_second_group = |node: u16| {
+        eventually("the lead moves, and stays", || {
+            cluster.ctl(&["leader", "transfer", "2", &node.to_string()]);
+            let port = cluster.ports.redis + 1000 + node - 1;
+            moves::ctl(&cluster, &["query"])["groups"][2]["preferred_leader"] == node
+                && (1..=NODES).all(|asked| masters(&mut cluster.client(asked))[SLOTS - 1] == port)
+        });
+    };
+    let all = BTreeSet::from_iter((0..300).map(|number| number.to_string()));
+    all.iter().for_each(|key| says(&mut cluster.client(1), &format!("SET {key} v"), "+OK"));
+    let scan = |node, after_first_step: &dyn Fn()| {
+        let (mut cursor, mut seen) = ("0".to_owned(), BTreeSet::new());
+        loop {
+            let reply = cluster.cluster_client(node).command(&["SCAN", &cursor]);
+            seen.extend(reply.items()[1].items().iter().map(Reply::text));
+            if std::mem::replace(&mut cursor, reply.items()[0].text()) == "0" {
+                after_first_step();
+            }
+            if cursor == "0" {
+                return seen;
+            }
+        }
+    };
+    let halves = [first, second].map(|node| scan(node, &|| ()));
+    assert!(halves[0].is_disjoint(&halves[1]) && &halves[0] | &halves[1] == all);
+    give_second_group(first);
+    assert_eq!(scan(second, &|| ()), all, "it leads nothing, but its client may not know");
+    let mut replica = cluster.cluster_client(second);
+    assert_eq!(replica.line("KEYS *").items().len(), all.len());
+    assert!(all.contains(&replica.line("RANDOMKEY").text()));
+    says(&mut replica, "FLUSHALL", "-READONLY");
+    says(&mut replica, "FLUSHDB", "-READONLY");
+    assert_eq!(scan(first, &|| give_second_group(second)), all, "it has begun with both groups");
+    assert_eq!(scan(first, &|| ()), halves[0]);
+}
+
+#[test]
+fn a_flush_during_an_election_is_done_or_refused() {
+    let cluster = Cluster::start_plain(gate::half().steady());
+    let leader = cluster.wait_until_settled().group(1).leader.expect("it is settled");
+    says(&mut cluster.client(leader), "SET k v", "+OK");
+    cluster.kill(leader);
+    let others = Vec::from_iter((1..=NODES).filter(|node| *node != leader));
+    eventually("one of the others takes it", || {
+        others.iter().any(|node| cluster.cluster_client(*node).line("FLUSHALL").is_ok())
+    });
+    assert_eq!(cluster.client(others[0]).line("GET k"), Reply::Nil);
 }
 
 #[test]

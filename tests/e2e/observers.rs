@@ -55,10 +55,8 @@ fn write_and_read(cluster: &Nodes, observer: u16, rounds: std::ops::Range<usize>
         assert!(writer.command(&["SET", "seen", &round]).is_ok());
         assert_eq!(reader.command(&["GET", "seen"]), Reply::Bulk(round.into_bytes()));
     }
-    for line in ["SET seen x", "XREAD BLOCK 300 STREAMS stream 0"] {
-        let redirected = reader.line(line);
-        assert!(redirected.text().starts_with("MOVED "), "{line}: {redirected}");
-    }
+    assert!(reader.line("SET seen x").text().starts_with("MOVED "));
+    assert_eq!(reader.line("XREAD BLOCK 300 STREAMS stream 0"), Reply::Nil, "the leader is asked");
     assert!(reader.command(&["READWRITE"]).is_ok());
     assert!(reader.command(&["GET", "seen"]).text().starts_with("MOVED "));
 }

@@ -1,19 +1,24 @@
 //! Commands on the keys of all groups: DBSIZE, SCAN, KEYS, FLUSHALL, RANDOMKEY.
 //!
-//! The plain port speaks for all groups. The cluster port speaks for those led here, because cluster
-//! clients ask every master and add up.
+//! The plain port speaks for all groups. The cluster port speaks for those of which CLUSTER NODES calls it the
+//! master, because cluster clients ask every master and add up.
+//!
+//! Nothing redirects these commands, so a client with an old map would not hear of keys that it misses. Hence a cluster
+//! port that leads nothing lists the keys of its master and refuses to flush, as a replica of Redis does; and a scan
+//! keeps the buckets with which it has begun.
 
 mod flush;
 mod groups;
 mod pages;
 
 use super::caller::Caller;
+use super::cluster;
 use super::held::Held;
 use crate::ids::GroupId;
 use crate::kv::scan::{Form, pattern_in};
 use crate::kv::{ClusterWide, Command, Reply, ScanPage, ScriptCommand};
 pub(super) use groups::sizes;
-use groups::{all_groups, ask, no_table};
+use groups::{all_groups, ask, followed, no_table, scope, sizes_at_once};
 pub(super) use pages::{first, in_bucket};
 use pages::{keys, known_form, step};
 use std::collections::BTreeSet;
@@ -22,10 +27,13 @@ use std::collections::BTreeSet;
 const DRAWS_MAX: usize = 4;
 
 pub(super) async fn run(caller: &Caller, command: ClusterWide, room: &mut Held) -> Reply {
+    if caller.is_on_cluster_port() {
+        cluster::await_leaders(&caller.router.shared()).await;
+    }
     let done = match command {
         ClusterWide::DbSize => {
-            let total = |counts: Vec<(GroupId, u64)>| counts.iter().map(|(_, count)| count).sum();
-            counts(caller).await.map(|counts| Reply::Integer(u64::cast_signed(total(counts))))
+            let total = |sizes| counts(caller, sizes).iter().map(|(_, count)| count).sum::<u64>();
+            sizes(caller).await.map(|sizes| Reply::Integer(total(sizes).cast_signed()))
         }
         ClusterWide::FlushAll => flush::all(caller).await,
         ClusterWide::FlushDatabase => flush::database(caller).await,
@@ -34,15 +42,27 @@ pub(super) async fn run(caller: &Caller, command: ClusterWide, room: &mut Held) 
         ClusterWide::Keys { pattern } => keys(caller, pattern, room).await,
         ClusterWide::Scan { cursor, count, pattern, kind } => {
             let pattern = pattern_in(caller.database, pattern);
-            let wanted =
-                ScanPage { cursor: known_form().meant(cursor), until: 0, count, pattern, kind };
-            step(caller, wanted).await.map(|(next, keys)| {
-                let next = Form::of_keys(caller.router.level()).told(next);
-                Reply::Array(vec![Reply::text(next.to_string()), Reply::Array(keys)])
-            })
+            scan(caller, ScanPage { cursor, until: 0, count, pattern, kind }).await
         }
     };
     done.unwrap_or_else(|reply| reply)
+}
+
+/// A step of SCAN, from a cursor as clients have it.
+async fn scan(caller: &Caller, wanted: ScanPage) -> Result<Reply, Reply> {
+    let scans = caller.is_on_cluster_port().then_some(&caller.port.registry.scans);
+    let told = wanted.cursor;
+    let scope = match scans.and_then(|scans| scans.scope(told)) {
+        Some(scope) => scope,
+        None => scope(caller)?,
+    };
+    let wanted = ScanPage { cursor: known_form().meant(told), ..wanted };
+    let (next, keys) = step(caller, &scope, wanted).await?;
+    let next = Form::of_keys(caller.router.level()).told(next);
+    if let Some(scans) = scans {
+        scans.advance(told, next, scope);
+    }
+    Ok(Reply::Array(vec![Reply::text(next.to_string()), Reply::Array(keys)]))
 }
 
 /// SCRIPT, by all groups on both ports: whoever runs a script does not know which groups know it.
@@ -77,18 +97,21 @@ pub(super) async fn script(caller: &Caller, command: ScriptCommand) -> Reply {
     replies.into_iter().reduce(known).unwrap_or_else(|| no_table().into())
 }
 
-/// The same for one database.
-async fn counts(caller: &Caller) -> Result<Vec<(GroupId, u64)>, Reply> {
-    let sizes = sizes(caller).await?.into_iter();
+/// Of these [`sizes`], those of the caller's database.
+fn counts(caller: &Caller, sizes: Vec<(GroupId, Vec<u64>)>) -> Vec<(GroupId, u64)> {
     let count = |sizes: Vec<u64>| sizes.get(usize::from(caller.database)).copied().unwrap_or(0);
-    Ok(sizes.map(|(group, sizes)| (group, count(sizes))).collect())
+    sizes.into_iter().map(|(group, sizes)| (group, count(sizes))).collect()
 }
 
 /// Each group is drawn as often as its share of the keys.
 async fn random_key(caller: &Caller) -> Result<Reply, Reply> {
     let mut drawn_in_vain = BTreeSet::new();
     for _ in 0..DRAWS_MAX {
-        let counts = counts(caller).await?;
+        let sizes = match followed(caller)? {
+            Some(groups) => sizes_at_once(caller, groups).await?,
+            None => sizes(caller).await?,
+        };
+        let counts = counts(caller, sizes);
         let total: u64 = counts.iter().map(|(_, count)| count).sum();
         let Some(lot) = caller.port.random().checked_rem(total) else { break };
         let mut passed = 0;

@@ -3,7 +3,7 @@
 //! The *plain* port speaks for the whole cluster: commands go to wherever their bucket is led, and are
 //! retried through changes of leader. The *cluster* port serves the buckets led here and redirects
 //! otherwise, as Redis Cluster's clients expect, unless they would lose by it what they have begun
-//! (`stays_here` in `connection/keys.rs`).
+//! (`stays_here` in `connection/keys.rs`), or name no key.
 
 mod about;
 mod acl;
@@ -35,6 +35,7 @@ mod port;
 mod redacted;
 mod registry;
 mod rota;
+mod scans;
 mod sentinel;
 mod server;
 mod settings;

@@ -10,6 +10,7 @@ use super::held::Room;
 use super::kind::PortKind;
 use super::latency::Spikes;
 use super::pause::Pause;
+use super::scans::Scans;
 use super::sizes::Sizes;
 use super::slowlog::SlowLog;
 use super::texts::Texts;
@@ -45,6 +46,7 @@ pub(crate) struct Registry {
     pub sizes: Sizes,
     connections: Mutex<Connections>,
     pub(super) texts: Texts,
+    pub(super) scans: Scans,
     last_id: AtomicU64,
     pub(super) slowlog: SlowLog,
     pub(super) spikes: Spikes,
@@ -133,6 +135,7 @@ impl Registry {
             ahead: AheadRoom::new(budgets.seldom),
             sizes: Sizes::default(),
             texts: Texts::default(),
+            scans: Scans::default(),
             connections: Mutex::default(),
             last_id: AtomicU64::new(0),
             slowlog: SlowLog::default(),

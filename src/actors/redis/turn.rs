@@ -85,14 +85,16 @@ pub(super) struct Turn {
     sealed: bool,
     /// It has reads that may turn out to be too large, and are repeated then.
     is_brief: bool,
-    /// It has reads that go to the leader's node, though they have come by the cluster port.
+    /// It has commands that go to the leader's node, though they have come by the cluster port.
     is_forwarded: bool,
     /// It has messages or a WAIT, so its commands have to keep their order whatever their keys.
     pub(super) is_ordered: bool,
     /// Its client is not to be sent to another node: see [`Mode::Onward`](crate::actors::router::Mode::Onward).
     pub(super) stays: bool,
-    /// It has reads that are answered here though another node leads: writes beside them were sent away.
+    /// It has commands that are answered here though another node leads: writes beside them were sent away.
     pub(super) is_of_replica: bool,
+    /// Its commands are such because they name no key.
+    pub(super) is_keyless: bool,
     /// That of the router before the first command was given its unit.
     outlook: (u64, usize),
     /// Of a command that waits: what keeps it from being sent again, and the name that the leader expects.
@@ -122,6 +124,7 @@ impl Turn {
             is_ordered: false,
             stays: false,
             is_of_replica: false,
+            is_keyless: false,
             outlook: (0, 0),
             recall: None,
             name: None,
@@ -157,6 +160,12 @@ impl Turn {
     /// No more commands join it.
     pub(super) fn seal(&mut self) {
         self.sealed = true;
+    }
+
+    /// A command comes that is [keyless](Self::is_keyless), or not. The two kinds share no turn: the groups that are
+    /// led here would not count as having served the client.
+    pub(super) fn keep_apart(&mut self, is_keyless: bool) {
+        self.sealed |= self.is_keyless != is_keyless && !self.units.is_empty();
     }
 
     /// It is an attempt of a command that waits, perhaps under a name that is expected. Returns what keeps it from

@@ -172,6 +172,27 @@ impl ClusterView {
         self.roles.get(&node).copied().unwrap_or(Role::Slave(None))
     }
 
+    /// The node to which clients are sent for a group that has buckets, also while that has no leader.
+    #[must_use]
+    pub fn master_of(&self, group: GroupId) -> Option<NodeId> {
+        self.masters.get(&group).copied()
+    }
+
+    /// This node if it is a master, or else its master.
+    #[must_use]
+    pub fn own_master(&self) -> Option<NodeId> {
+        match self.role(self.me) {
+            Role::Master => Some(self.me),
+            Role::Slave(master) => master,
+        }
+    }
+
+    /// The buckets of [that one](Self::own_master).
+    #[must_use]
+    pub fn own_ranges(&self) -> Vec<BucketRange> {
+        self.own_master().and_then(|master| self.led().remove(&master)).unwrap_or_default()
+    }
+
     /// The buckets of each master, neighbours joined.
     pub(super) fn led(&self) -> BTreeMap<NodeId, Vec<BucketRange>> {
         let mut led: BTreeMap<_, Vec<BucketRange>> = BTreeMap::new();

@@ -3,6 +3,8 @@
 //! They come from `commands`, leave by `turn` for the router, and are answered in `replies`. On the cluster port a
 //! command must not be carried out behind one on its group that was sent away: so a client stays only for groups that
 //! have served it, and for keys that it watches.
+//!
+//! What names no key is never sent away, as in Redis Cluster: redis-py would not follow within a transaction.
 
 use super::waits::HALF_CLOSED;
 use super::{Batch, Connection};
@@ -11,6 +13,7 @@ use crate::actors::redis::turn::{Few, Turn};
 use crate::actors::redis::{cluster, keyspace, together};
 use crate::ids::Bucket;
 use crate::kv::{AUDIENCE_LEVEL, ClusterWide, Command, Reply, ReplyError};
+use crate::shard::bucket_of;
 use std::time::Instant;
 use tokio::io::{AsyncRead, AsyncWrite};
 
@@ -39,11 +42,14 @@ impl Connection {
         if let Some(rights) = self.caller.login.limits() {
             command = command.limited(rights);
         }
+        let is_for_replica = self.readonly && !command.is_write();
         // Only the leader rings for those who wait.
-        let waits = command.waits();
-        let may_observe = self.readonly && !command.is_write() && !waits;
-        let is_observed = may_observe && self.caller.router.observes(bucket);
-        let is_forwarded = may_observe && !is_observed && self.forwards_reads(bucket);
+        let is_observed = is_for_replica && !command.waits() && self.caller.router.observes(bucket);
+        let is_keyless = self.caller.is_on_cluster_port()
+            && command.first_key().is_none()
+            && !self.caller.router.leads(bucket);
+        let is_forwarded =
+            !is_observed && (is_keyless || is_for_replica && self.forwards_reads(bucket));
         let command = command.briefly(self.caller.router.level());
         let long = match &command {
             Command::Within { words, .. } => Some(words.clone()),
@@ -58,6 +64,7 @@ impl Connection {
             batch.turn.ready(error.into());
             return Ok(());
         }
+        batch.turn.keep_apart(is_keyless);
         if let Err(command) = batch.turn.data(&self.caller.router, bucket, command) {
             Box::pin(self.flush(batch, output)).await?;
             // The turn before it may have been served just now.
@@ -70,6 +77,7 @@ impl Connection {
             batch.turn.forward();
         }
         batch.turn.stays |= stays;
+        batch.turn.is_keyless = is_keyless;
         batch.turn.is_of_replica |= is_observed || is_forwarded;
         batch.long.extend(long.map(|words| (batch.pending.len(), words)));
         Ok(())
@@ -155,11 +163,12 @@ impl Connection {
         // As in Redis Cluster, keys that are only watched may be of other slots.
         let (watched, own) = buckets.split_at(command.watched());
         if self.caller.is_on_cluster_port() {
-            if own.iter().any(|bucket| *bucket != own[0]) {
-                return Err(ReplyError::cross_slot());
-            }
-            if watched.is_empty() {
+            let is_of_one = own.iter().all(|bucket| *bucket == own[0]);
+            if is_of_one && watched.is_empty() {
                 return Ok(());
+            }
+            if !is_of_one && names_several_slots(command) {
+                return Err(ReplyError::cross_slot());
             }
         }
         if router.are_together(&buckets) { Ok(()) } else { Err(ReplyError::torn()) }
@@ -215,4 +224,10 @@ impl Connection {
         }
         replies
     }
+}
+
+/// Besides those that it watches. What has no key needs a bucket here, but has no slot in Redis Cluster.
+fn names_several_slots(command: &Command) -> bool {
+    let keys = command.stored_keys();
+    keys[command.watched()..].windows(2).any(|two| bucket_of(&two[0]) != bucket_of(&two[1]))
 }

@@ -77,8 +77,13 @@ impl Connection {
             inlet.pipeline.answered();
             blocked.get_or_insert_with(|| port.registry.block(&entry, &words));
             let command = Command::Words(words.clone());
-            let stays = command.bucket().is_some_and(|bucket| self.stays_here(bucket));
-            let mode = if stays { Mode::Onward } else { self.caller.mode() };
+            let mode = match command.bucket() {
+                Some(bucket) if !command.is_write() && self.forwards_reads(bucket) => {
+                    Mode::Anywhere
+                }
+                Some(bucket) if self.stays_here(bucket) => Mode::Onward,
+                _ => self.caller.mode(),
+            };
             let mut rest = std::pin::pin!(self.caller.router.wait_for(command, since, left, mode));
             name = Some(rest.sequel());
             let overdue = tokio::time::sleep(Duration::from_millis(left) + OVERDUE);

@@ -1,28 +1,61 @@
 //! FLUSHALL and FLUSHDB.
 
-use super::groups::{MOVE_PATIENCE, MOVE_PAUSE, ask_each, groups, sizes_at_once};
+use super::groups::{MOVE_PATIENCE, MOVE_PAUSE, ask_each, groups, no_table, sizes_at_once};
 use super::pages::{from_start, scan};
 use crate::actors::config;
 use crate::actors::redis::caller::Caller;
+use crate::actors::redis::scans::Scope;
 use crate::actors::router::{Mode, Target, trouble_reply};
 use crate::database::stored;
+use crate::ids::GroupId;
 use crate::kv::parse::Split;
 use crate::kv::scan::{PAGE_KEYS_MAX, pattern_in};
 use crate::kv::{Command, FLUSHED_MAX, Reply, ReplyError};
 use crate::limits;
 use crate::net::message::{Ask, Outcome, Work};
-use crate::shard::{BucketRange, bucket_of};
+use crate::shard::{Bounds, BucketRange, bucket_of};
 use std::collections::BTreeMap;
 use std::time::Instant;
 
 /// A group passes so many keys of other databases in one entry at most, while it serves nobody.
 const PASSED_MAX: u64 = 1_000_000;
 
+/// What a flush covers. On the cluster port that is fixed when it begins: leads may move meanwhile.
+struct Covered {
+    /// `None`: those that there are at each step.
+    groups: Option<Vec<GroupId>>,
+    scope: Scope,
+}
+
+impl Covered {
+    fn of(caller: &Caller) -> Result<Self, Reply> {
+        if !caller.is_on_cluster_port() {
+            return Ok(Self { groups: None, scope: vec![BucketRange::ALL] });
+        }
+        let (groups, routing) = (groups(caller)?, caller.router.routing().ok_or_else(no_table)?);
+        let mut ranges = routing.table().owners.ranges(Bounds::Actual);
+        ranges.retain(|(_, owner)| owner.is_some_and(|owner| groups.contains(&owner)));
+        if ranges.is_empty() {
+            let text = "You can't write against a read only replica.";
+            return Err(ReplyError::new("READONLY", text).into());
+        }
+        Ok(Self {
+            groups: Some(groups),
+            scope: ranges.into_iter().map(|(range, _)| range).collect(),
+        })
+    }
+
+    fn groups(&self, caller: &Caller) -> Result<Vec<GroupId>, Reply> {
+        self.groups.clone().map_or_else(|| groups(caller), Ok)
+    }
+}
+
 pub(super) async fn all(caller: &Caller) -> Result<Reply, Reply> {
-    flush(caller, Command::Flush).await
+    flush(caller, &Covered::of(caller)?, Command::Flush).await
 }
 
 pub(super) async fn database(caller: &Caller) -> Result<Reply, Reply> {
+    let covered = &Covered::of(caller)?;
     let command = Command::FlushDatabase { database: caller.database };
     // Without it there is one database.
     if !caller.router.has(&command).await {
@@ -32,25 +65,30 @@ pub(super) async fn database(caller: &Caller) -> Result<Reply, Reply> {
         if command.is_known(config::level(&caller.router).await.map_err(unsure)?) {
             return Err(ReplyError::not_done("this node has not heard of the upgrade yet").into());
         }
-        return all(caller).await;
+        return flush(caller, covered, Command::Flush).await;
     }
-    let passing = most_passed(caller).await?;
+    let passing = most_passed(caller, covered).await?;
     if passing <= PASSED_MAX {
-        return flush(caller, command).await;
+        return flush(caller, covered, command).await;
     }
     // Some keys may be gone.
     let partly =
         |error: Reply| Split::trouble(&[Reply::Ok, error.clone()], true).map_or(error, Reply::from);
-    in_steps(caller, command, passing).await.map_err(partly)
+    in_steps(caller, covered, command, passing).await.map_err(partly)
 }
 
 /// Removes keys until so few are left that the groups can forget them at one moment.
-async fn in_steps(caller: &Caller, command: Command, mut passing: u64) -> Result<Reply, Reply> {
+async fn in_steps(
+    caller: &Caller,
+    covered: &Covered,
+    command: Command,
+    mut passing: u64,
+) -> Result<Reply, Reply> {
     loop {
-        key_by_key(caller).await?;
-        let before = std::mem::replace(&mut passing, most_passed(caller).await?);
+        key_by_key(caller, &covered.scope).await?;
+        let before = std::mem::replace(&mut passing, most_passed(caller, covered).await?);
         if passing <= PASSED_MAX {
-            return flush(caller, command).await;
+            return flush(caller, covered, command).await;
         }
         // They are written about as fast as they go.
         if passing > before / 2 {
@@ -60,8 +98,9 @@ async fn in_steps(caller: &Caller, command: Command, mut passing: u64) -> Result
 }
 
 /// The most that is [`passed`] in any group that has many keys.
-async fn most_passed(caller: &Caller) -> Result<u64, Reply> {
-    let (sizes, routing) = (sizes_at_once(caller).await?, caller.router.routing());
+async fn most_passed(caller: &Caller, covered: &Covered) -> Result<u64, Reply> {
+    let sizes = sizes_at_once(caller, covered.groups(caller)?).await?;
+    let routing = caller.router.routing();
     let each = sizes.iter().map(|(group, sizes)| {
         let own = sizes.get(usize::from(caller.database)).copied().unwrap_or(0);
         match (sizes.iter().sum::<u64>() - own, &routing) {
@@ -84,11 +123,11 @@ fn passed(own: u64, others: u64, buckets: u32) -> u64 {
 }
 
 /// Removes what a scan finds, so that other clients get their turns.
-async fn key_by_key(caller: &Caller) -> Result<(), Reply> {
+async fn key_by_key(caller: &Caller, scope: &[BucketRange]) -> Result<(), Reply> {
     let count = u32::try_from(PAGE_KEYS_MAX).expect("a page is short");
     let mut wanted = from_start(count, pattern_in(caller.database, None));
     loop {
-        let page = scan(caller, wanted.clone()).await?;
+        let page = scan(caller, scope, wanted.clone()).await?;
         let mut buckets = BTreeMap::<_, Vec<_>>::new();
         for key in page.keys {
             let Reply::Bulk(key) = key else { continue };
@@ -115,14 +154,14 @@ async fn key_by_key(caller: &Caller) -> Result<(), Reply> {
 
 /// Each group forgets the keys that it serves. A bucket that is between two groups then is nobody's: all is
 /// done again until every bucket was somebody's, so that no key of before stays.
-async fn flush(caller: &Caller, command: Command) -> Result<Reply, Reply> {
+async fn flush(caller: &Caller, covered: &Covered, command: Command) -> Result<Reply, Reply> {
     let mut moved_on = Instant::now();
     let speaks_for_all = !caller.is_on_cluster_port();
     let mut flushed = Flushed::new();
     // Once a round is done, an error of the next does not mean that nothing is.
     let mut earlier = None;
     loop {
-        let replies = ask_each(caller, groups(caller)?, command.clone()).await;
+        let replies = ask_each(caller, covered.groups(caller)?, command.clone()).await;
         let all = Vec::from_iter(replies.iter().cloned().chain(earlier.replace(Reply::Ok)));
         if let Some(error) = Split::trouble(&all, true) {
             return Err(error.into());

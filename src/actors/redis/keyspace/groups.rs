@@ -1,7 +1,8 @@
 //! The groups that a port speaks for: how they are asked, and how many keys they have.
 
 use crate::actors::redis::caller::Caller;
-use crate::actors::redis::standing;
+use crate::actors::redis::scans::Scope;
+use crate::actors::redis::{cluster, standing};
 use crate::actors::router::{Mode, Target, trouble_reply};
 use crate::ids::GroupId;
 use crate::kv::parse::Split;
@@ -33,13 +34,28 @@ pub(super) fn groups(caller: &Caller) -> Result<Vec<GroupId>, Reply> {
     if !caller.is_on_cluster_port() {
         return Ok(all_groups(caller, routing.table()));
     }
+    let (view, node) = (cluster::view(&caller.router)?, Some(caller.router.shared().node));
     let all = routing.table().data_groups().map(|(group, _)| group);
-    Ok(all.filter(|group| speaks_for(caller, *group)).collect())
+    Ok(all.filter(|it| caller.router.leader(*it) == node || view.master_of(*it) == node).collect())
 }
 
-/// Whether this port speaks for a group that has buckets.
-pub(super) fn speaks_for(caller: &Caller, group: GroupId) -> bool {
-    !caller.is_on_cluster_port() || caller.router.leader(group) == Some(caller.router.shared().node)
+/// The buckets that SCAN and KEYS cover, if they begin now.
+pub(super) fn scope(caller: &Caller) -> Result<Scope, Reply> {
+    if !caller.is_on_cluster_port() {
+        return Ok(vec![BucketRange::ALL]);
+    }
+    Ok(cluster::view(&caller.router)?.own_ranges())
+}
+
+/// The groups of the master whose replica this port is, if it is one.
+pub(super) fn followed(caller: &Caller) -> Result<Option<Vec<GroupId>>, Reply> {
+    if !caller.is_on_cluster_port() {
+        return Ok(None);
+    }
+    let view = cluster::view(&caller.router)?;
+    let master = view.own_master().filter(|master| *master != caller.router.shared().node);
+    let all = view.table().data_groups().map(|(group, _)| group);
+    Ok(master.map(|master| all.filter(|it| view.master_of(*it) == Some(master)).collect()))
 }
 
 /// The reply of each group, errors among them.
@@ -89,7 +105,7 @@ pub(in crate::actors::redis) async fn sizes(
     caller: &Caller,
 ) -> Result<Vec<(GroupId, Vec<u64>)>, Reply> {
     if caller.is_on_cluster_port() || !Command::ServedSizes.is_known(caller.router.level()) {
-        return sizes_at_once(caller).await;
+        return sizes_at_once(caller, groups(caller)?).await;
     }
     let began = Instant::now();
     loop {
@@ -111,9 +127,11 @@ pub(in crate::actors::redis) async fn sizes(
     }
 }
 
-/// The same, whichever buckets the groups serve.
-pub(super) async fn sizes_at_once(caller: &Caller) -> Result<Vec<(GroupId, Vec<u64>)>, Reply> {
-    let groups = groups(caller)?;
+/// The same of these groups, whichever buckets they serve.
+pub(super) async fn sizes_at_once(
+    caller: &Caller,
+    groups: Vec<GroupId>,
+) -> Result<Vec<(GroupId, Vec<u64>)>, Reply> {
     let is_known = Command::DbSizes.is_known(caller.router.level());
     let command = if is_known { Command::DbSizes } else { Command::DbSize };
     let count = |reply: &Reply| match reply {

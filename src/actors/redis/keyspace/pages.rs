@@ -1,13 +1,13 @@
 //! Goes through the keys of all groups, page by page: SCAN, KEYS and CLUSTER GETKEYSINSLOT.
 
-use super::groups::{no_table, send, speaks_for};
+use super::groups::{no_table, scope, send};
 use crate::actors::redis::caller::Caller;
 use crate::actors::redis::cluster;
 use crate::actors::redis::held::Held;
 use crate::ids::{Bucket, GroupId};
 use crate::kv::scan::{Form, cursor, pattern_in, split};
 use crate::kv::{Command, Reply, ReplyError, ScanPage};
-use crate::shard::{Bounds, LEVEL_NEWEST, Table};
+use crate::shard::{Bounds, BucketRange, LEVEL_NEWEST, Table};
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
 use tokio::sync::MutexGuard;
@@ -27,12 +27,13 @@ const KEYS_BYTES_MAX: usize = 256 * 1024 * 1024;
 /// so that a small database takes one step, as in Redis.
 pub(super) async fn step(
     caller: &Caller,
+    scope: &[BucketRange],
     mut wanted: ScanPage,
 ) -> Result<(u64, Vec<Reply>), Reply> {
     let (begun, count) = (wanted.cursor, wanted.count);
     let (mut found, mut ranges) = (Vec::new(), 0);
     loop {
-        let page = scan(caller, wanted.clone()).await?;
+        let page = scan(caller, scope, wanted.clone()).await?;
         found.extend(page.keys);
         ranges += usize::from(page.is_last);
         wanted.count = count.saturating_sub(u32::try_from(found.len()).unwrap_or(u32::MAX));
@@ -61,17 +62,20 @@ pub(super) struct Page {
     is_last: bool,
 }
 
-/// The first page of each range that this port speaks for, from the cursor on.
+/// The first page of each range of one group within the scope, from the cursor on.
 fn beginnings<'a>(
-    caller: &'a Caller,
     table: &'a Table,
+    scope: &'a [BucketRange],
     wanted: &'a ScanPage,
 ) -> impl Iterator<Item = (GroupId, ScanPage)> {
-    let ranges = table.owners.ranges_from(split(wanted.cursor).0, Bounds::Actual);
-    ranges.filter_map(|(range, group)| {
-        let group = group.filter(|group| speaks_for(caller, *group))?;
-        let (cursor, until) = (wanted.cursor.max(cursor(range.first, 0)), range.last.0 + 1);
-        Some((group, ScanPage { cursor, until, ..wanted.clone() }))
+    let from = split(wanted.cursor).0;
+    scope.iter().skip_while(move |within| within.last < from).flat_map(move |within| {
+        let ranges = table.owners.ranges_from(from.max(within.first), Bounds::Actual);
+        ranges.take_while(|(range, _)| range.first <= within.last).filter_map(|(range, group)| {
+            let cursor = wanted.cursor.max(cursor(range.first.max(within.first), 0));
+            let until = range.last.min(within.last).0 + 1;
+            Some((group?, ScanPage { cursor, until, ..wanted.clone() }))
+        })
     })
 }
 
@@ -93,11 +97,14 @@ fn opened(caller: &Caller, reply: Option<Reply>) -> Result<(u64, Vec<Reply>), Re
     Ok((next.cast_unsigned(), keys))
 }
 
-/// A page of keys from the range of buckets in which the cursor lies, or the first behind it that this
-/// port speaks for.
-pub(super) async fn scan(caller: &Caller, wanted: ScanPage) -> Result<Page, Reply> {
+/// A page of keys from the range of buckets in which the cursor lies, or the first of the scope behind it.
+pub(super) async fn scan(
+    caller: &Caller,
+    scope: &[BucketRange],
+    wanted: ScanPage,
+) -> Result<Page, Reply> {
     let routing = caller.router.routing().ok_or_else(no_table)?;
-    let mut rest = beginnings(caller, routing.table(), &wanted);
+    let mut rest = beginnings(routing.table(), scope, &wanted);
     let Some((group, page)) = rest.next() else {
         return Ok(Page { keys: Vec::new(), next: 0, is_last: true });
     };
@@ -111,9 +118,13 @@ pub(super) async fn scan(caller: &Caller, wanted: ScanPage) -> Result<Page, Repl
 struct Walk(VecDeque<(GroupId, ScanPage)>);
 
 impl Walk {
-    fn begin(caller: &Caller, count: u32, pattern: Option<Bytes>) -> Result<Self, Reply> {
+    fn begin(
+        caller: &Caller,
+        scope: &[BucketRange],
+        pattern: Option<Bytes>,
+    ) -> Result<Self, Reply> {
         let routing = caller.router.routing().ok_or_else(no_table)?;
-        Ok(Self(beginnings(caller, routing.table(), &from_start(count, pattern)).collect()))
+        Ok(Self(beginnings(routing.table(), scope, &from_start(KEYS_PAGE, pattern)).collect()))
     }
 
     /// The keys of the next pages; `None` at the end.
@@ -178,7 +189,8 @@ impl<'a> List<'a> {
 
 pub(super) async fn keys(caller: &Caller, pattern: Bytes, room: &mut Held) -> Result<Reply, Reply> {
     let mut list = List::new(caller, room);
-    let mut walk = Walk::begin(caller, KEYS_PAGE, pattern_in(caller.database, Some(pattern)))?;
+    let mut walk =
+        Walk::begin(caller, &scope(caller)?, pattern_in(caller.database, Some(pattern)))?;
     while let Some(keys) = walk.more(caller).await? {
         list.add(keys).await?;
     }
@@ -220,7 +232,7 @@ pub(in crate::actors::redis) async fn first(
     count: u32,
 ) -> Result<Vec<Bytes>, Reply> {
     let (mut found, mut walk) =
-        (Vec::new(), Walk::begin(caller, KEYS_PAGE, pattern_in(database, None))?);
+        (Vec::new(), Walk::begin(caller, &[BucketRange::ALL], pattern_in(database, None))?);
     walk.0.retain(|(group, _)| groups.contains(group));
     while found.len() < count as usize
         && let Some(keys) = walk.more(caller).await?
