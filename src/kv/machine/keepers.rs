@@ -9,7 +9,7 @@ use crate::ids::Bucket;
 use crate::kv::acl::Rights;
 use crate::kv::calls::Call;
 use crate::kv::command::Command;
-use crate::kv::eval::Eval;
+use crate::kv::eval::{Digest, Eval};
 use crate::kv::reply::Reply;
 use crate::kv::script::{self, Keeper};
 use crate::kv::trace::Trace;
@@ -61,6 +61,10 @@ impl<R: Rows> Keeper for Writing<'_, R> {
 
     fn keys(&self) -> u64 {
         self.machine.buckets.keys()
+    }
+
+    fn run_id(&self) -> Digest {
+        self.machine.run_id()
     }
 
     fn micros(&mut self) -> Result<u64, DamagedRow> {
@@ -117,6 +121,10 @@ impl<R: Rows> Keeper for Reading<'_, R> {
         self.machine.buckets.keys()
     }
 
+    fn run_id(&self) -> Digest {
+        self.machine.run_id()
+    }
+
     fn micros(&mut self) -> Result<u64, DamagedRow> {
         self.machine.micros(self.rows, self.now)
     }
@@ -140,6 +148,11 @@ impl Machine {
         if let Some(trace) = &mut *self.trace.borrow_mut() {
             trace.note(call);
         }
+    }
+
+    /// The key of hashes is drawn for each cluster, and its digest does not give it away.
+    fn run_id(&self) -> Digest {
+        Digest::of(&self.meta.hash_key)
     }
 
     /// This time in microseconds, or the first that no script has been told.

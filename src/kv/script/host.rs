@@ -1,6 +1,7 @@
 //! `redis`, as a script finds it.
 
 use super::Keeper;
+use super::info::{self, INFO_LEVEL};
 use super::offers::{REDIS, REDIS_OF_CALLS, REDIS_OF_FUNCTIONS};
 use super::registry::Registry;
 use super::values::Maker;
@@ -225,6 +226,9 @@ impl<'a> Redis<'a> {
                 let micros = micros.map_err(|row| self.damaged(row))?;
                 self.micros = Some(micros);
                 Ok(Reply::time(micros))
+            }
+            Parsed::Server(ServerCommand::Info(sections)) if self.keeper.level() >= INFO_LEVEL => {
+                Ok(info::reply(&sections, self.keeper.run_id()))
             }
             // Nothing is waited for: whoever asks gets the answer when all of it is on a majority.
             Parsed::Server(ServerCommand::Wait { .. }) => Ok(Reply::Integer(0)),

@@ -1,6 +1,7 @@
 //! Runs a script: what it finds as `redis`, and how replies and values of Lua become each other.
 
 mod host;
+mod info;
 pub(in crate::kv) mod library;
 mod offers;
 mod registry;
@@ -11,7 +12,7 @@ use super::answer::{Answer, DamagedRow, Fault};
 use super::audience::Audience;
 use super::calls::Call;
 use super::command::Command;
-use super::eval::{Eval, Prepared};
+use super::eval::{Digest, Eval, Prepared};
 use super::exceeded;
 use super::reply::{Reply, ReplyError};
 use crate::database;
@@ -62,6 +63,8 @@ pub(in crate::kv) trait Keeper {
     fn ended(&self, effort: Cost, ran_away: bool);
     /// How many keys the group has.
     fn keys(&self) -> u64;
+    /// Stands for the data of this cluster, in every group.
+    fn run_id(&self) -> Digest;
     /// The time for this script, in Unix microseconds. It is asked for once.
     fn micros(&mut self) -> Result<u64, DamagedRow>;
     /// Bytes that the script's reply may have.

@@ -15,7 +15,7 @@ const DIGESTS: [&str; LEVEL_NEWEST as usize] = [
     "8d9a95bf", "8d9a95bf", "4ccd2c3d", "fb9bf145", "fb9bf145", "cf30196a", "8591bcd6", "9184c562",
     "9184c562", "9184c562", "9184c562", "9184c562", "9184c562", "9184c562", "9184c562", "9184c562",
     "9184c562", "9184c562", "ed3227b3", "ed3227b3", "ed3227b3", "9005d060", "5aaa7cab", "5aaa7cab",
-    "5aaa7cab", "5aaa7cab", "5aaa7cab", "306ad9e5", "306ad9e5", "306ad9e5", "a3048de4",
+    "5aaa7cab", "5aaa7cab", "5aaa7cab", "306ad9e5", "306ad9e5", "306ad9e5", "a3048de4", "a3048de4",
 ];
 
 /// A word of a command, drawn if it is one of the letters that `closed.txt` explains.

@@ -153,3 +153,17 @@ fn a_script_may_go_through_a_list_for_as_long_as_it_has_time() {
     let replies = [21, 22].map(|level| replica.run_at(level, &parsed(&["EVAL", text, "0"])));
     assert!(matches!(replies, [Reply::Error(_), Reply::Integer(1)]), "{replies:?}");
 }
+
+#[test]
+fn a_script_hears_of_info_what_is_alike_everywhere() {
+    let ask = |level, words: &str| {
+        let text = format!("return redis.pcall({words})");
+        Replica::new().run_at(level, &parsed(&["EVAL", &text, "0"]))
+    };
+    assert_eq!(error(&ask(31, "'info'")), "ERR This Redis command is not allowed from script");
+    let all = "# Server\r\nredis_version:7.2.4\r\nrun_id:7ee8b9b443515808dc6e2fcdd2606cf8677a3b3d\r\n\r\n\
+               # Memory\r\nmaxmemory:0\r\nmaxmemory_policy:noeviction\r\n\r\n\
+               # Persistence\r\nloading:0\r\n\r\n# Replication\r\nrole:master\r\n";
+    assert_eq!([ask(32, "'info'"), ask(32, "'info', 'ALL'")], [bulk(all), bulk(all)]);
+    assert_eq!(ask(32, "'INFO', 'Replication', 'cpu'"), bulk("# Replication\r\nrole:master\r\n"));
+}
