@@ -4,7 +4,7 @@
 //! command must not be carried out behind one on its group that was sent away: so a client stays only for groups that
 //! have served it, and for keys that it watches.
 //!
-//! What names no key is never sent away, as in Redis Cluster: redis-py would not follow within a transaction.
+//! What names no key is taken at any node, as in Redis Cluster: redis-py follows no MOVED within a transaction.
 
 use super::waits::HALF_CLOSED;
 use super::{Batch, Connection};

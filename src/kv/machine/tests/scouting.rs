@@ -222,8 +222,8 @@ fn apply_one(both: [&mut Replica; 2], command: &Command, unnoticed: usize) -> (u
     apply(both, &entry.finish(), unnoticed, &begin(command))
 }
 
-/// Applies it to both, which must do the same at the same effort: to the second on a disk that is known to be slow after
-/// so many waits. How many rows that one has read, and how often it has waited.
+/// Applies it to both, which must do the same at the same effort: to the second on a disk that is known to be slow
+/// after so many waits. How many rows that one has read, and how often it has waited.
 fn apply(
     [quick, slow]: [&mut Replica; 2],
     entry: &Bytes,
