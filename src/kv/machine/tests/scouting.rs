@@ -1,7 +1,7 @@
 //! Commands on large collections whose rows are on a slow disk.
 
 use super::{MemoryRows, Replica, parsed, words};
-use crate::kv::{Command, EntryBuilder};
+use crate::kv::{Command, EntryBuilder, Reply};
 use crate::rows::Rows;
 use crate::shard::LEVEL_NEWEST;
 use crate::time::UnixMillis;
@@ -185,13 +185,16 @@ fn little_is_read_ahead_in_vain() {
     let [mut quick, mut slow] = [(); 2].map(|()| {
         let (mut replica, value) = (with_a_large_set(), "v".repeat(2 * KEPT_BYTES_MAX));
         let fields = Vec::from_iter((0..100).map(|at| format!("f{at} v")));
-        replica.run(command(&format!("HSET mixed large {value} {}", fields.join(" "))));
-        (0..40).for_each(|at| _ = replica.run(command(&format!("HSET huge f{at} {value}"))));
+        let mut adds = |line: String, count| {
+            assert_eq!(replica.run(command(&line)), Reply::Integer(count));
+        };
+        adds(format!("HSET mixed large {value} {}", fields.join(" ")), 101);
+        (0..40).for_each(|at| adds(format!("HSET huge f{at} {value}"), 1));
         replica
     });
     let mut run = |command| apply_one([&mut quick, &mut slow], &command, 0);
     let (_, waits) = run(command(&format!("HMGET mixed{}", " large".repeat(20))));
-    assert!(waits < 30, "a value that is not kept is read {waits} times for 20");
+    assert!((20..30).contains(&waits), "a value that is not kept is read {waits} times for 20");
     let fields = Vec::from_iter((0..40).map(|at| format!("f{at}")));
     let (read, _) = run(command(&format!("SMISMEMBER huge {}", fields.join(" "))));
     assert!(read < 5, "{read} large rows for a command that fails");
