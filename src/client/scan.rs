@@ -10,7 +10,6 @@ use super::handle::Client;
 use crate::ids::{Bucket, GroupId};
 use crate::kv::scan::cursor;
 use crate::kv::{Reply, ScanPage};
-use crate::limits::BUCKETS;
 use crate::net::message::{AdminRequest, AdminResponse, Outcome, TableAnswer};
 use crate::net::tls::Role;
 use crate::shard::{Bounds, BucketRange};
@@ -39,7 +38,7 @@ impl Client {
     /// When the config table cannot be had.
     pub async fn scan(&self, pattern: Option<Bytes>, count: u32) -> Result<Scan, ClientError> {
         let ranges: VecDeque<_> = if self.role() == Role::Client {
-            let all = BucketRange { first: Bucket(0), last: Bucket(BUCKETS - 1) };
+            let all = BucketRange::ALL;
             [(all, FIRST)].into()
         } else {
             let TableAnswer::Found(table) = self.table(None).await? else {

@@ -116,7 +116,7 @@ impl Owners {
     /// No bucket has an owner.
     #[must_use]
     pub fn none() -> Self {
-        let range = BucketRange { first: Bucket(0), last: Bucket(BUCKETS - 1) };
+        let range = BucketRange::ALL;
         Self(vec![Run { range, owner: Owner::default() }])
     }
 
