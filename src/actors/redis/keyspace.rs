@@ -5,7 +5,7 @@
 //!
 //! Nothing redirects these commands, so a client with an old map would not hear of keys that it misses. Hence a cluster
 //! port that leads nothing lists the keys of its master and refuses to flush, as a replica of Redis does; and a scan
-//! keeps the buckets with which it has begun.
+//! keeps the buckets with which it has begun (`scans.rs`).
 
 mod flush;
 mod groups;

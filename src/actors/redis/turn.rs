@@ -93,7 +93,7 @@ pub(super) struct Turn {
     pub(super) stays: bool,
     /// It has commands that are answered here though another node leads: writes beside them were sent away.
     pub(super) is_of_replica: bool,
-    /// Its commands are such because they name no key.
+    /// Its commands name no key, and have come by a cluster port that does not lead their bucket.
     pub(super) is_keyless: bool,
     /// That of the router before the first command was given its unit.
     outlook: (u64, usize),

@@ -7,7 +7,7 @@ use super::search::child_at;
 use super::{LEVELS_MAX, Reader};
 
 /// The leaves of so many elements are asked for at a time, by who has more. Few: a command that is the first to meet
-/// the disk waits for those of its first time one by one.
+/// the disk waits for the first so many one by one.
 pub(in crate::kv) const FORESEEN_ELEMENTS: usize = 64;
 
 impl Reader<'_> {
