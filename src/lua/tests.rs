@@ -1,5 +1,6 @@
 //! Scripts and what they return.
 
+mod charges;
 mod library;
 
 use super::*;

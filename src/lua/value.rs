@@ -1,5 +1,6 @@
 //! Values of Lua: text, tables, functions, and the variables that functions share.
 
+mod fields;
 mod table;
 
 use super::code;
@@ -12,11 +13,13 @@ use indexmap::IndexMap;
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::BTreeMap;
 use std::fmt;
+use std::mem::ManuallyDrop;
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 
-/// A value.
-#[derive(Clone, Debug, Default)]
+/// A value. It is two whole words, which the compiler can keep in registers.
+#[derive(Debug, Default)]
+#[repr(u64)]
 pub enum Value {
     /// Nothing.
     #[default]
@@ -39,6 +42,25 @@ pub enum Value {
     Null,
     /// A variable that several functions share. No script sees it.
     Shared(Rc<Shared>),
+}
+
+/// The derived one copies both words at once: see [`Value::put`].
+impl Clone for Value {
+    #[inline(always)]
+    fn clone(&self) -> Self {
+        match self {
+            Self::Nil => Self::Nil,
+            Self::Bool(yes) => Self::Bool(*yes),
+            Self::Number(number) => Self::Number(*number),
+            Self::Text(text) => Self::Text(text.clone()),
+            Self::Table(table) => Self::Table(table.clone()),
+            Self::Function(function) => Self::Function(function.clone()),
+            Self::Native(native) => Self::Native(native),
+            Self::Library(library) => Self::Library(library),
+            Self::Null => Self::Null,
+            Self::Shared(shared) => Self::Shared(shared.clone()),
+        }
+    }
 }
 
 /// Why a script ends.
@@ -111,6 +133,7 @@ impl Text {
 
     /// Counts that it is hashed and compared. Not where that is done: how often a table does it
     /// differs between processors.
+    #[inline]
     fn weigh(&self) {
         if self.0.bytes.len() > LONG {
             self.0.meter.toil(Cost::Bytes(2 * self.0.bytes.len()));
@@ -131,9 +154,16 @@ impl fmt::Debug for Text {
 }
 
 impl PartialEq for Text {
+    #[inline]
     fn eq(&self, other: &Self) -> bool {
-        Rc::ptr_eq(&self.0, &other.0) || self.0.bytes == other.0.bytes
+        Rc::ptr_eq(&self.0, &other.0) || are_same(self.bytes(), other.bytes())
     }
+}
+
+/// Most names that differ are told without a call.
+#[inline]
+fn are_same(one: &[u8], other: &[u8]) -> bool {
+    one.len() == other.len() && one.last() == other.last() && one == other
 }
 
 /// A table: elements from 1 on in a list, the other fields in the order in which they came.
@@ -147,15 +177,20 @@ struct TableBody {
     bytes: Cell<usize>,
     meta: RefCell<Option<Table>>,
     list: RefCell<Vec<Value>>,
-    /// Their order does not depend on the hash. With `FixedState` some texts collide at any seed.
-    fields: RefCell<IndexMap<Key, Value, RandomState>>,
+    fields: RefCell<Fields>,
     /// Fields that are nil.
     gone: Cell<usize>,
     /// The list has been so long, and no field within that has got a value since.
     reach: Cell<usize>,
 }
 
-#[derive(Clone, Debug)]
+enum Fields {
+    /// None has a long name, of which only one comparison is counted.
+    Few(Vec<(Value, Value)>),
+    /// Their order does not depend on the hash. With `FixedState` some texts collide at any seed.
+    Many(Box<IndexMap<Key, Value, RandomState>>),
+}
+
 struct Key(Value);
 
 /// What a function of ours gets.
@@ -243,10 +278,14 @@ impl Constant {
 }
 
 impl Library {
+    pub(super) fn function(&self, name: &[u8]) -> Option<&'static Native> {
+        self.functions.iter().find(|native| are_same(native.name.as_bytes(), name))
+    }
+
     pub(super) fn get(&self, meter: &Rc<Meter>, key: &Value) -> Result<Value, Excess> {
         let Value::Text(name) = key else { return Ok(Value::Nil) };
         let name = name.bytes().as_ref();
-        if let Some(native) = self.functions.iter().find(|native| native.name.as_bytes() == name) {
+        if let Some(native) = self.function(name) {
             return Ok(Value::Native(native));
         }
         let constant = self.constants.iter().find(|(known, _)| known.as_bytes() == name);
@@ -398,6 +437,7 @@ impl Shared {
         Ok(shared)
     }
 
+    #[inline(always)]
     pub(super) fn get(&self) -> Value {
         self.value.borrow().clone()
     }
@@ -422,6 +462,16 @@ impl Drop for Shared {
 }
 
 impl Value {
+    /// As `=`. That keeps the new value in memory, to be dropped at a panic, and copies it from there in one piece; a
+    /// processor that has just written its two words stalls at that for longer than most instructions of Lua take.
+    #[inline(always)]
+    pub(super) fn put(&mut self, value: ManuallyDrop<Self>) {
+        if matches!(self, Self::Text(_) | Self::Table(_) | Self::Function(_) | Self::Shared(_)) {
+            *self = Self::Nil;
+        }
+        std::mem::forget(std::mem::replace(self, ManuallyDrop::into_inner(value)));
+    }
+
     /// What it is, as `type` says.
     #[must_use]
     pub fn kind(&self) -> &'static str {
@@ -443,6 +493,7 @@ impl Value {
     }
 
     /// A number, or a text that is one.
+    #[inline]
     pub(super) fn as_number(&self) -> Option<f64> {
         match self {
             Self::Number(number) => Some(*number),
@@ -471,6 +522,7 @@ impl Value {
         }
     }
 
+    #[inline]
     fn into_part(self) -> Option<Rc<dyn Part>> {
         match self {
             Self::Table(table) => Some(table.into_part()),

@@ -4,10 +4,11 @@
 //! call back (`pcall`, `table.sort`, metatables): that goes into Rust's stack and is bounded.
 
 mod calls;
+mod loops;
 mod operations;
 mod services;
 
-use super::code::{self, ALL, Comparison, Op, Outer, ROW, Register};
+use super::code::{self, ALL, Op, Outer, ROW, Register};
 use super::library;
 use super::meter::Meter;
 use super::parser::Grammar;
@@ -15,8 +16,9 @@ use super::value::{Body, Code, Function, Library, Shared, Table, Text, Trouble, 
 use crate::chance::Chance;
 use crate::effort::Cost;
 use calls::Frame;
-use operations::calculated;
+use operations::{calculated, compared, plain_field};
 use std::collections::BTreeMap;
+use std::mem::ManuallyDrop;
 use std::rc::Rc;
 
 /// Metatables that lead to each other.
@@ -81,6 +83,8 @@ pub(super) struct Vm<'h> {
     globals: Table,
     stack: Vec<Value>,
     frames: Vec<Frame>,
+    /// Room for the arguments of the next function of ours: the results of the last have left it.
+    spare: Vec<Value>,
     /// Behind the last of "as many as there are".
     open: usize,
     /// Behind the present instruction.
@@ -105,6 +109,7 @@ impl<'h> Vm<'h> {
             name,
             stack: Vec::with_capacity(REGISTERS_USUAL),
             frames: Vec::new(),
+            spare: Vec::new(),
             open: 0,
             at: 0,
             depth: 0,
@@ -172,31 +177,36 @@ impl<'h> Vm<'h> {
                     self.stack[base + usize::from($number)]
                 };
             }
+            macro_rules! put {
+                ($number:expr, $value:expr) => {{
+                    let value = ManuallyDrop::new($value);
+                    register!($number).put(value);
+                }};
+            }
+            let ops = code.function.ops.as_slice();
             loop {
-                let op = code.function.ops[self.at];
+                let op = &ops[self.at];
                 self.at += 1;
                 *steps += 1;
                 if *steps == STEPS {
                     *steps = 0;
                     self.meter.step(STEPS)?;
                 }
-                match op {
-                    Op::Move(to, from) => register!(to) = register!(from).clone(),
-                    Op::Constant(to, number) => {
-                        register!(to) = code.constant(number as usize).clone();
-                    }
+                match *op {
+                    Op::Move(to, from) => put!(to, register!(from).clone()),
+                    Op::Constant(to, number) => put!(to, code.constant(number as usize).clone()),
                     Op::Nil(first, count) => {
                         let first = base + usize::from(first);
                         self.stack[first..first + usize::from(count)].fill_with(Value::default);
                     }
-                    Op::Bool(to, yes) => register!(to) = Value::Bool(yes),
+                    Op::Bool(to, yes) => put!(to, Value::Bool(yes)),
                     Op::Share(at) => {
                         let value = std::mem::take(&mut register!(at));
                         register!(at) = Value::Shared(Shared::new(&self.meter, value)?);
                     }
                     Op::GetShared(to, from) => {
                         if let Value::Shared(shared) = &register!(from) {
-                            register!(to) = shared.get();
+                            put!(to, shared.get());
                         }
                     }
                     Op::SetShared(to, from) => {
@@ -204,16 +214,18 @@ impl<'h> Vm<'h> {
                             shared.set(register!(from).clone());
                         }
                     }
-                    Op::GetOuter(to, number) => register!(to) = self.outer(number).get(),
+                    Op::GetOuter(to, number) => put!(to, self.outer(number).get()),
                     Op::SetOuter(number, from) => {
                         let value = register!(from).clone();
                         self.outer(number).set(value);
                     }
                     Op::GetGlobal(to, name) => {
                         let name = code.constant(name as usize);
-                        let found = self.globals.get(name);
-                        register!(to) =
-                            if matches!(found, Value::Nil) { self.global(name)? } else { found };
+                        if let Some(found) = self.globals.find(name) {
+                            put!(to, found.clone());
+                        } else {
+                            register!(to) = self.global(name)?;
+                        }
                     }
                     Op::SetGlobal(name, from) => {
                         let value = register!(from).clone();
@@ -221,11 +233,19 @@ impl<'h> Vm<'h> {
                     }
                     Op::Field(to, from, key) => {
                         let key = code.constant(usize::from(key));
-                        register!(to) = self.field(base, from, key)?;
+                        match plain_field(&register!(from), key) {
+                            Some(found) => register!(to).put(found),
+                            None => register!(to) = self.field(base, from, key)?,
+                        }
                     }
                     Op::Index(to, from, key) => {
-                        let key = register!(key).clone();
-                        register!(to) = self.field(base, from, &key)?;
+                        match plain_field(&register!(from), &register!(key)) {
+                            Some(found) => register!(to).put(found),
+                            None => {
+                                let key = register!(key).clone();
+                                register!(to) = self.field(base, from, &key)?;
+                            }
+                        }
                     }
                     Op::SetField(to, key, from) => {
                         let key = code.constant(usize::from(key)).clone();
@@ -250,23 +270,24 @@ impl<'h> Vm<'h> {
                         }
                     }
                     Op::Arithmetic(kind, to, one, other) => {
-                        register!(to) = match (&register!(one), &register!(other)) {
+                        match (&register!(one), &register!(other)) {
                             (Value::Number(one), Value::Number(other)) => {
-                                Value::Number(calculated(&self.meter, kind, *one, *other))
+                                put!(
+                                    to,
+                                    Value::Number(calculated(&self.meter, kind, *one, *other))
+                                );
                             }
-                            _ => self.calculate(kind, base, one, other)?,
-                        };
+                            _ => register!(to) = self.calculate(kind, base, one, other)?,
+                        }
                     }
                     Op::Compare(kind, to, one, other) => {
-                        let (one, other) = (register!(one).clone(), register!(other).clone());
-                        register!(to) = Value::Bool(match kind {
-                            Comparison::Equal => self.are_equal(&one, &other)?,
-                            Comparison::Unequal => !self.are_equal(&one, &other)?,
-                            Comparison::Less => self.is_less(&one, &other, false)?,
-                            Comparison::LessOrEqual => self.is_less(&one, &other, true)?,
-                            Comparison::Greater => self.is_less(&other, &one, false)?,
-                            Comparison::GreaterOrEqual => self.is_less(&other, &one, true)?,
-                        });
+                        let holds = match (&register!(one), &register!(other)) {
+                            (Value::Number(one), Value::Number(other)) => {
+                                compared(kind, *one, *other)
+                            }
+                            (one, other) => self.compare(kind, &one.clone(), &other.clone())?,
+                        };
+                        put!(to, Value::Bool(holds));
                     }
                     Op::Negate(to, from) => {
                         register!(to) = match &register!(from) {
@@ -274,7 +295,7 @@ impl<'h> Vm<'h> {
                             _ => self.negate(base, from)?,
                         };
                     }
-                    Op::Not(to, from) => register!(to) = Value::Bool(!register!(from).is_true()),
+                    Op::Not(to, from) => put!(to, Value::Bool(!register!(from).is_true())),
                     Op::Length(to, from) => {
                         let length = match &register!(from) {
                             Value::Text(text) => text.bytes().len(),
@@ -285,7 +306,7 @@ impl<'h> Vm<'h> {
                                 return Err(format!("attempt to get length of {what}").into());
                             }
                         };
-                        register!(to) = Value::Number(length as f64);
+                        put!(to, Value::Number(length as f64));
                     }
                     Op::Join(to, first, count) => register!(to) = self.join(base, first, count)?,
                     Op::Jump(to) => self.at = to as usize,
@@ -358,9 +379,8 @@ impl<'h> Vm<'h> {
                     }
                     Op::Each(first, count) => self.each(base + usize::from(first), count.into())?,
                     Op::EndEach(first, to) => {
-                        let variable = register!(first + 3).clone();
-                        if !matches!(variable, Value::Nil) {
-                            register!(first + 2) = variable;
+                        if !matches!(register!(first + 3), Value::Nil) {
+                            put!(first + 2, register!(first + 3).clone());
                             self.at = to as usize;
                         }
                     }
@@ -370,10 +390,10 @@ impl<'h> Vm<'h> {
         Ok(())
     }
 
-    fn outer(&self, number: u8) -> Rc<Shared> {
+    fn outer(&self, number: u8) -> &Rc<Shared> {
         let function = &self.frames.last().expect("it runs").function;
         match &function.body {
-            Body::Lua(_, outer) => outer[usize::from(number)].clone(),
+            Body::Lua(_, outer) => &outer[usize::from(number)],
             Body::Native(..) => unreachable!("functions of ours have no frames"),
         }
     }
@@ -381,7 +401,7 @@ impl<'h> Vm<'h> {
     fn closure(&self, code: &Rc<Code>, base: usize, number: usize) -> Result<Value, Trouble> {
         let inside = code.inside(number)?;
         let outer = inside.function.outer.iter().map(|outer| match outer {
-            Outer::Outer(number) => self.outer(*number),
+            Outer::Outer(number) => self.outer(*number).clone(),
             Outer::Register(register) => match &self.stack[base + usize::from(*register)] {
                 Value::Shared(shared) => shared.clone(),
                 other => unreachable!("{other:?} is not shared"),
@@ -389,53 +409,6 @@ impl<'h> Vm<'h> {
         });
         let outer = outer.collect();
         Ok(Function::made(&self.meter, Body::Lua(inside, outer))?)
-    }
-
-    fn prepare(&mut self, first: usize) -> Result<(), Trouble> {
-        for (at, what) in ["initial value", "limit", "step"].into_iter().enumerate() {
-            let Some(number) = self.stack[first + at].as_number() else {
-                return Err(format!("'for' {what} must be a number").into());
-            };
-            self.stack[first + at] = Value::Number(number);
-        }
-        if let (Value::Number(start), Value::Number(step)) =
-            (&self.stack[first], &self.stack[first + 2])
-        {
-            self.stack[first] = Value::Number(start - step);
-        }
-        Ok(())
-    }
-
-    fn next_round(&mut self, first: usize) -> bool {
-        let [Value::Number(at), Value::Number(end), Value::Number(step), variable] =
-            &mut self.stack[first..first + 4]
-        else {
-            return false;
-        };
-        *at += *step;
-        let goes_on = if *step > 0.0 { *at <= *end } else { *at >= *end };
-        if goes_on {
-            *variable = Value::Number(*at);
-        }
-        goes_on
-    }
-
-    fn each(&mut self, first: usize, count: usize) -> Result<(), Trouble> {
-        let arguments = vec![self.stack[first + 1].clone(), self.stack[first + 2].clone()];
-        let function = self.stack[first].clone();
-        self.frames.last_mut().expect("it runs").at = self.at;
-        let mut results = match (&function, &arguments[0]) {
-            (Value::Native(native), Value::Table(table)) if native.name == library::NEXT => {
-                table.next(&arguments[1])?.map_or_else(Vec::new, |(key, value)| vec![key, value])
-            }
-            (Value::Native(_) | Value::Function(_), _) => self.run(&function, arguments)?,
-            (other, _) => return Err(format!("attempt to call a {} value", other.kind()).into()),
-        }
-        .into_iter();
-        for place in &mut self.stack[first + 3..first + 3 + count] {
-            *place = results.next().unwrap_or_default();
-        }
-        Ok(())
     }
 
     /// What a register holds, for an error: `local 'x' (a nil value)`.

@@ -49,6 +49,8 @@ const WORK_LEVEL: u32 = 26;
 /// See the module's first lines.
 pub(super) struct Redis<'a> {
     keeper: &'a mut dyn Keeper,
+    /// See [`Keeper::level`].
+    level: u32,
     is_read_only: bool,
     /// There is room for more data, or it has written: as in Redis, a full disk leaves no script half done.
     may_grow: bool,
@@ -91,6 +93,7 @@ impl<'a> Redis<'a> {
         Self {
             keys: keeper.keys(),
             may_grow: keeper.may_grow(),
+            level: keeper.level(),
             keeper,
             is_read_only: eval.is_read_only || prepared.is_read_only,
             rights,
@@ -115,7 +118,7 @@ impl<'a> Redis<'a> {
     }
 
     fn level_known(&self) -> u32 {
-        self.keeper.level().max(LEVEL_ALWAYS_KNOWN)
+        self.level.max(LEVEL_ALWAYS_KNOWN)
     }
 
     /// Carries out a command: its reply, or why the script may not ask for it.
@@ -146,7 +149,7 @@ impl<'a> Redis<'a> {
         if subcommand.is_some_and(|subcommand| !self.knows(subcommand)) {
             return Err(parse::unknown_subcommand(spec, &words[1]));
         }
-        let is_as_redis = self.keeper.level() >= REFUSALS_LEVEL;
+        let is_as_redis = self.level >= REFUSALS_LEVEL;
         if is_as_redis && words.get(1).is_some_and(|word| lacks_subcommand(spec, word)) {
             return Err(not_allowed());
         }
@@ -155,12 +158,11 @@ impl<'a> Redis<'a> {
             return Err(not_allowed());
         }
         if let Some(rights) = self.rights {
-            let checked = rights.check_at(self.keeper.level(), found, words);
+            let checked = rights.check_at(self.level, found, words);
             checked.map_err(|denial| denial.in_script(rights.user()))?;
         }
         let is_message = matches!(spec.id, Name::Publish | Name::SPublish);
-        let writes =
-            found.spec().is(flag::WRITE) || is_message && self.keeper.level() >= QUIET_LEVEL;
+        let writes = found.spec().is(flag::WRITE) || is_message && self.level >= QUIET_LEVEL;
         if self.is_read_only && writes {
             return Err(ReplyError::err("Write commands are not allowed from read-only scripts."));
         }
@@ -177,7 +179,7 @@ impl<'a> Redis<'a> {
         if found.command.id == Name::Command {
             return parse::introspect(found, words, self.level_known());
         }
-        match parse::parse_at(self.keeper.level(), found, words)? {
+        match parse::parse_at(self.level, found, words)? {
             Parsed::Data(Command::Words(words))
                 if words.spec().group == "stream" && words.patience().is_some() =>
             {
@@ -196,7 +198,7 @@ impl<'a> Redis<'a> {
                     let mut command = part.command.clone();
                     command.place_in(self.database);
                     let reply = match self.one(command) {
-                        Err(error) if self.keeper.level() >= RAISING_LEVEL => return Err(error),
+                        Err(error) if self.level >= RAISING_LEVEL => return Err(error),
                         reply => reply.unwrap_or_else(Reply::from),
                     };
                     bytes += reply.bytes();
@@ -227,7 +229,7 @@ impl<'a> Redis<'a> {
                 self.micros = Some(micros);
                 Ok(Reply::time(micros))
             }
-            Parsed::Server(ServerCommand::Info(sections)) if self.keeper.level() >= INFO_LEVEL => {
+            Parsed::Server(ServerCommand::Info(sections)) if self.level >= INFO_LEVEL => {
                 Ok(info::reply(&sections, self.keeper.run_id()))
             }
             // Nothing is waited for: whoever asks gets the answer when all of it is on a majority.
@@ -242,20 +244,19 @@ impl<'a> Redis<'a> {
 
     /// Bytes that the parts of a reply may have together, and all messages.
     fn room(&self) -> usize {
-        if self.keeper.level() >= ROOM_LEVEL { self.keeper.room() } else { usize::MAX }
+        if self.level >= ROOM_LEVEL { self.keeper.room() } else { usize::MAX }
     }
 
     /// Whether the user may send this command.
     fn is_allowed(&self, words: &[Bytes]) -> bool {
         let Some(rights) = self.rights else { return true };
-        parse::resolve(words)
-            .is_ok_and(|found| rights.check_at(self.keeper.level(), found, words).is_ok())
+        parse::resolve(words).is_ok_and(|found| rights.check_at(self.level, found, words).is_ok())
     }
 
     fn one(&mut self, mut command: Command) -> Result<Reply, ReplyError> {
         command.draw(&mut || self.chance.next());
-        if self.keeper.level() >= RENEWED_LEVEL {
-            command.renew(self.keeper.level());
+        if self.level >= RENEWED_LEVEL {
+            command.renew(self.level);
         }
         if let Some(rights) = self.rights {
             command = command.limited(rights);
@@ -299,7 +300,7 @@ impl<'a> Redis<'a> {
         }
         let reply = self.ask(&words, catches);
         let cleared = self.keys.saturating_sub(self.keeper.keys());
-        if cleared >= CLEARED_KEYS && self.keeper.level() >= CLEARING_LEVEL {
+        if cleared >= CLEARED_KEYS && self.level >= CLEARING_LEVEL {
             maker.meter.prolong((1 + cleared / CLEARED_KEYS).min(TIMES_MAX));
         }
         // An element of a reply is made twice: for the reply, and for Lua.
@@ -307,7 +308,7 @@ impl<'a> Redis<'a> {
         maker.meter.spend(Cost::Elements(elements));
         maker.meter.spend(Cost::Units(self.keeper.effort()));
         let work = self.keeper.work();
-        maker.meter.step(if self.keeper.level() >= WORK_LEVEL { work / 5 * 2 } else { work })?;
+        maker.meter.step(if self.level >= WORK_LEVEL { work / 5 * 2 } else { work })?;
         if let Some(row) = self.damage {
             return Err(row.into());
         }
@@ -358,7 +359,7 @@ impl Host for Redis<'_> {
     }
 
     fn grammar(&self) -> Grammar {
-        grammar_of(self.keeper.level())
+        grammar_of(self.level)
     }
 
     fn ended(&mut self, effort: u64) {
@@ -370,7 +371,7 @@ impl Host for Redis<'_> {
     }
 
     fn library_of_callee(&self) -> Option<&'static Library> {
-        (self.keeper.level() >= CALLS_LEVEL).then_some(&REDIS_OF_CALLS)
+        (self.level >= CALLS_LEVEL).then_some(&REDIS_OF_CALLS)
     }
 
     fn callee(&mut self) -> Option<Value> {
@@ -382,12 +383,12 @@ impl Host for Redis<'_> {
         &mut self,
         meter: &Rc<Meter>,
         name: &str,
-        arguments: Vec<Value>,
+        mut arguments: Vec<Value>,
     ) -> Result<Vec<Value>, Trouble> {
         if let Some(registry) = &mut self.registry {
             return registry.answer(meter, name, &arguments);
         }
-        let maker = Maker { meter, is_resp3: self.speaks_resp3.get(), level: self.keeper.level() };
+        let maker = Maker { meter, is_resp3: self.speaks_resp3.get(), level: self.level };
         let refuse = |text| Err(Trouble::Error(maker.error(&ReplyError::err(text))?, None));
         let result = match (name, arguments.as_slice()) {
             ("call", words) => match Self::call(self, &maker, words, false)? {
@@ -457,6 +458,8 @@ impl Host for Redis<'_> {
             // `breakpoint` and `debug` are for a debugger that is never there.
             _ => Value::Bool(false),
         };
-        Ok(vec![result])
+        arguments.clear();
+        arguments.push(result);
+        Ok(arguments)
     }
 }

@@ -13,6 +13,7 @@ pub(super) fn text(machine: &dyn Machine, text: impl Into<Bytes>) -> Result<Valu
 
 impl Arguments {
     /// The argument at this place, from 0 on.
+    #[inline]
     pub(super) fn get(&self, at: usize) -> Value {
         self.list.get(at).cloned().unwrap_or_default()
     }
@@ -32,6 +33,7 @@ impl Arguments {
         self.bad(at, &format!("{wanted} expected, got {found}"))
     }
 
+    #[inline]
     pub(super) fn any(&self, at: usize) -> Result<Value, Trouble> {
         self.list.get(at).cloned().ok_or_else(|| self.bad(at, "value expected"))
     }
@@ -52,6 +54,7 @@ impl Arguments {
         }
     }
 
+    #[inline]
     pub(super) fn number(&self, at: usize) -> Result<f64, Trouble> {
         self.list.get(at).and_then(Value::as_number).ok_or_else(|| self.unfit(at, "number"))
     }

@@ -17,7 +17,7 @@ pub(in crate::lua) static GLOBAL: Native = Native {
     run: |machine, arguments| Ok(vec![machine.ask_global(&arguments.get(1))?]),
 };
 
-static NEXT_ELEMENT: Native = Native { name: "ipairs_next", run: next_element };
+pub(in crate::lua) static NEXT_ELEMENT: Native = Native { name: "ipairs_next", run: next_element };
 static NEXT_FIELD: Native = Native { name: NEXT, run: next };
 
 pub(super) static FUNCTIONS: &[Native] = &[

@@ -16,7 +16,7 @@ mod strings;
 mod tables;
 
 use super::value::{Constant, Library, Machine, Trouble, Value};
-pub(super) use base::{GLOBAL, NEXT};
+pub(super) use base::{GLOBAL, NEXT, NEXT_ELEMENT};
 
 macro_rules! library {
     ($name:literal, $functions:expr, [$($constant:expr),*]) => {

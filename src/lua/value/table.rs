@@ -1,68 +1,27 @@
-//! What a table does: its keys, its list and its fields, and how they count.
+//! What a table does: its list and its fields, and how they count.
 
-use super::{Key, LONG, TABLE_BYTES, Table, TableBody, Text, Trouble, Value};
+use super::{TABLE_BYTES, Table, TableBody, Text, Trouble, Value};
 use crate::effort::Cost;
 use crate::lua::meter::{Excess, Meter, Part};
-use std::cell::{Cell, RefCell};
+use std::cell::{Cell, Ref, RefCell};
 use std::fmt;
-use std::hash::{Hash, Hasher};
 use std::rc::{Rc, Weak};
 
 const ELEMENT_BYTES: usize = 16;
 const FIELD_BYTES: usize = 56;
-/// So many are quicker gone through than a name is hashed.
-const FIELDS_FEW: usize = 4;
 /// Elements that are nil, and passed over in a step.
 const HOLES_PER_STEP: u64 = 8;
 
-impl Key {
-    fn of(value: Value) -> Self {
-        if let Value::Text(text) = &value {
-            text.weigh();
-        }
-        Self(value)
-    }
-}
-
-impl PartialEq for Key {
-    fn eq(&self, other: &Self) -> bool {
-        match (&self.0, &other.0) {
-            // Weighed already.
-            (Value::Text(one), Value::Text(other)) => one == other,
-            (one, other) => one.is_same(other),
-        }
-    }
-}
-
-impl Eq for Key {}
-
-impl Hash for Key {
-    fn hash<H: Hasher>(&self, state: &mut H) {
-        match &self.0 {
-            Value::Text(text) => state.write(text.bytes()),
-            Value::Number(number) => state.write_u64((number + 0.0).to_bits()),
-            Value::Bool(yes) => state.write_u8(u8::from(*yes)),
-            Value::Table(table) => state.write_u64(table.0.name),
-            Value::Function(function) => state.write_u64(function.name),
-            Value::Native(native) => state.write(native.name.as_bytes()),
-            Value::Library(library) => state.write(library.name.as_bytes()),
-            Value::Nil | Value::Null | Value::Shared(_) => {}
-        }
-    }
-}
-
-/// Built for any x86-64, `fract` is a call: small numbers do without it.
-fn is_whole(number: f64) -> bool {
-    f64::from(number as i32) == number || number.fract() == 0.0
-}
-
 /// The place in the list that a key names, from 0 on.
+#[inline]
 fn place(key: &Value) -> Option<usize> {
-    match key {
-        // Larger numbers than a list may have elements become the largest, which it has not.
-        Value::Number(number) if *number >= 1.0 && is_whole(*number) => Some(*number as usize - 1),
-        _ => None,
+    let &Value::Number(number @ 1.0..) = key else { return None };
+    // Built for any x86-64, `fract` is a call: small numbers do without it.
+    if f64::from(number as i32) == number {
+        return Some(number as i32 as usize - 1);
     }
+    // Larger numbers than a list may have elements become the largest, which it has not.
+    (number.fract() == 0.0).then(|| number as usize - 1)
 }
 
 impl Table {
@@ -89,28 +48,21 @@ impl Table {
     }
 
     /// The element at this place or with this key; nil if there is none.
+    #[inline]
     #[must_use]
     pub fn get(&self, key: &Value) -> Value {
-        if let Some(place) = place(key)
-            && let Some(value) = self.0.list.borrow().get(place)
-        {
-            return value.clone();
-        }
-        let fields = self.0.fields.borrow();
-        if fields.is_empty() {
-            return Value::Nil;
-        }
-        if let Value::Text(text) = key
-            && text.bytes().len() <= LONG
-            && fields.len() <= FIELDS_FEW
-        {
-            let is_it = |other: &Key| matches!(&other.0, Value::Text(other) if other == text);
-            return fields
-                .iter()
-                .rfind(|(other, _)| is_it(other))
-                .map_or(Value::Nil, |(_, value)| value.clone());
-        }
-        fields.get(&Key::of(key.clone())).cloned().unwrap_or_default()
+        self.find(key).map_or(Value::Nil, |found| found.clone())
+    }
+
+    /// The same where it lies, unless it is nil. The table takes no change meanwhile.
+    pub(in crate::lua) fn find(&self, key: &Value) -> Option<Ref<'_, Value>> {
+        let listed = place(key)
+            .and_then(|at| Ref::filter_map(self.0.list.borrow(), |list| list.get(at)).ok());
+        let found = listed.or_else(|| {
+            let fields = Some(self.0.fields.borrow()).filter(|fields| !fields.is_empty())?;
+            Ref::filter_map(fields, |fields| fields.get(key)).ok()
+        });
+        found.filter(|found| !matches!(**found, Value::Nil))
     }
 
     /// The field of this name.
@@ -165,6 +117,7 @@ impl Table {
     ///
     /// # Errors
     /// When the script holds too much.
+    #[inline]
     pub fn push(&self, value: Value) -> Result<(), Excess> {
         self.hold(ELEMENT_BYTES)?;
         self.0.list.borrow_mut().push(value);
@@ -206,7 +159,7 @@ impl Table {
     /// The fields that follow the list become part of it.
     fn draw_in(&self) -> Result<(), Trouble> {
         while !self.0.fields.borrow().is_empty() {
-            let next = Key(Value::Number((self.0.list.borrow().len() + 1) as f64));
+            let next = Value::Number((self.0.list.borrow().len() + 1) as f64);
             let found = self.0.fields.borrow_mut().get_mut(&next).map(std::mem::take);
             match found {
                 None | Some(Value::Nil) => break,
@@ -224,7 +177,6 @@ impl Table {
         if let Some(place) = place(&key).filter(|_| !is_nil) {
             self.0.reach.update(|reach| reach.min(place));
         }
-        let key = Key::of(key);
         let mut fields = self.0.fields.borrow_mut();
         if let Some(held) = fields.get_mut(&key) {
             let before = std::mem::replace(held, value);
@@ -244,14 +196,12 @@ impl Table {
         // Only now, since whoever walks through a table may take fields away, but add none.
         if self.0.gone.get() > 8 && self.0.gone.get() * 2 > fields.len() {
             let bytes = FIELD_BYTES * self.0.gone.take();
-            fields.retain(|_, value| !matches!(value, Value::Nil));
-            // Else each further time would clear all the room that it once had.
-            fields.shrink_to_fit();
+            fields.tidy();
             self.0.bytes.set(self.0.bytes.get().saturating_sub(bytes));
             self.0.meter.release(bytes);
         }
         self.hold(FIELD_BYTES)?;
-        fields.insert(key, value);
+        fields.push(key, value);
         Ok(())
     }
 
@@ -277,7 +227,7 @@ impl Table {
         let fields = self.0.fields.borrow();
         let mut at = match key {
             Value::Nil => 0,
-            key => match (place(key), fields.get_index_of(&Key::of(key.clone()))) {
+            key => match (place(key), fields.place_of(key)) {
                 (Some(place), _) if place < list.len() => place + 1,
                 // It stood in the list, though it had been a field before that.
                 (Some(place), _) if place < self.0.reach.get() && !self.0.meter.has_quirks() => {
@@ -300,11 +250,11 @@ impl Table {
         self.0.meter.step((at - from) as u64 / HOLES_PER_STEP)?;
         let mut at = at - list.len();
         let from = at;
-        while let Some((key, value)) = fields.get_index(at) {
+        while let Some((key, value)) = fields.at(at) {
             at += 1;
             if !matches!(value, Value::Nil) {
                 self.0.meter.step((at - from) as u64 / HOLES_PER_STEP)?;
-                return Ok(Some((key.0.clone(), value.clone())));
+                return Ok(Some((key.clone(), value.clone())));
             }
         }
         self.0.meter.toil(Cost::Values(at - from));
@@ -377,14 +327,13 @@ impl fmt::Debug for Table {
 impl Part for TableBody {
     fn empty(&self) {
         let mut parts = Vec::from_iter(self.meta.take().map(Table::into_part));
-        let mut let_go = |value: Value| parts.extend(value.into_part());
-        self.list.take().into_iter().for_each(&mut let_go);
-        if !self.fields.borrow().is_empty() {
-            for (key, value) in self.fields.take() {
-                let_go(key.0);
-                let_go(value);
+        let mut let_go = |value: Value| {
+            if let Some(part) = value.into_part() {
+                parts.push(part);
             }
-        }
+        };
+        self.list.take().into_iter().for_each(&mut let_go);
+        self.fields.take().give_up(let_go);
         if !parts.is_empty() {
             self.meter.drop_later(parts.into_iter());
         }
@@ -394,6 +343,10 @@ impl Part for TableBody {
 impl Drop for TableBody {
     fn drop(&mut self) {
         self.meter.release(self.bytes.get());
-        self.empty();
+        // At a script's end all have been emptied.
+        let is_empty = self.list.get_mut().is_empty() && self.fields.get_mut().is_empty();
+        if !is_empty || self.meta.get_mut().is_some() {
+            self.empty();
+        }
     }
 }

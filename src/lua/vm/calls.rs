@@ -4,6 +4,7 @@ use super::Vm;
 use crate::lua::code::ALL;
 use crate::lua::meter::{Excess, Meter};
 use crate::lua::value::{Arguments, Body, Code, Function, Native, Trouble, Value};
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 
 /// Calls inside each other, as in Lua.
@@ -14,6 +15,8 @@ const STACK_MAX: usize = 1_000_000;
 const DEPTH_MAX: usize = 100;
 /// A call moves so many values in a step.
 const VALUES_PER_STEP: usize = 4;
+/// Room for so many values is kept between calls: less would have to grow.
+const SPARE: RangeInclusive<usize> = 4..=64;
 const VALUE_BYTES: usize = size_of::<Value>();
 
 /// A call of a function of the script.
@@ -77,6 +80,11 @@ impl Vm<'_> {
         Ok(results)
     }
 
+    /// Whether [`Vm::run`] has room for a function of ours with so many results.
+    pub(super) fn may_run(&self, results: usize) -> bool {
+        self.depth < DEPTH_MAX && self.stack.len() + results <= STACK_MAX
+    }
+
     /// The registers of the present frame end here.
     fn top(&self) -> usize {
         self.frames.last().map_or(0, |frame| frame.base + frame.code.function.registers)
@@ -124,6 +132,7 @@ impl Vm<'_> {
         self.meter.step((values / VALUES_PER_STEP) as u64)
     }
 
+    #[inline(always)]
     fn enter_native(
         &mut self,
         native: &'static Native,
@@ -131,19 +140,23 @@ impl Vm<'_> {
         (at, end): (usize, usize),
         wanted: u8,
     ) -> Result<(), Trouble> {
-        let list = self.stack[at + 1..end].iter_mut().map(std::mem::take).collect();
-        let results = (native.run)(self, Arguments { name: native.name, list, own })?;
+        let mut list = std::mem::take(&mut self.spare);
+        list.extend(self.stack[at + 1..end].iter_mut().map(std::mem::take));
+        let mut results = (native.run)(self, Arguments { name: native.name, list, own })?;
         let count = if wanted == ALL { results.len() } else { usize::from(wanted) };
         let top = self.top().max(at + count);
         self.resize(top)?;
-        let mut results = results.into_iter();
-        for place in &mut self.stack[at..at + count] {
-            *place = results.next().unwrap_or_default();
+        results.resize_with(count, Value::default);
+        self.stack[at..at + count].swap_with_slice(&mut results);
+        if SPARE.contains(&results.capacity()) {
+            results.clear();
+            self.spare = results;
         }
         self.open = at + count;
         Ok(())
     }
 
+    #[inline(always)]
     fn enter_lua(
         &mut self,
         function: Rc<Function>,
@@ -170,11 +183,14 @@ impl Vm<'_> {
         Ok(())
     }
 
+    #[inline]
     fn resize(&mut self, length: usize) -> Result<(), Trouble> {
         if length > STACK_MAX {
             return Err("stack overflow".into());
         }
-        self.stack.resize_with(length, Value::default);
+        if length != self.stack.len() {
+            self.stack.resize_with(length, Value::default);
+        }
         Ok(())
     }
 

@@ -2,11 +2,12 @@
 
 use super::{METAS_MAX, Vm, nonexistent};
 use crate::effort::Cost;
-use crate::lua::code::{Arithmetic, Register};
+use crate::lua::code::{Arithmetic, Comparison, Register};
 use crate::lua::meter::Meter;
 use crate::lua::number;
 use crate::lua::value::{LONG, Machine as _, Text, Trouble, Value};
 use std::cmp::Ordering;
+use std::mem::ManuallyDrop;
 
 impl Vm<'_> {
     pub(super) fn field(
@@ -181,7 +182,23 @@ impl Vm<'_> {
         }
     }
 
-    pub(super) fn are_equal(&mut self, one: &Value, other: &Value) -> Result<bool, Trouble> {
+    pub(super) fn compare(
+        &mut self,
+        kind: Comparison,
+        one: &Value,
+        other: &Value,
+    ) -> Result<bool, Trouble> {
+        match kind {
+            Comparison::Equal => self.are_equal(one, other),
+            Comparison::Unequal => Ok(!self.are_equal(one, other)?),
+            Comparison::Less => self.is_less(one, other, false),
+            Comparison::LessOrEqual => self.is_less(one, other, true),
+            Comparison::Greater => self.is_less(other, one, false),
+            Comparison::GreaterOrEqual => self.is_less(other, one, true),
+        }
+    }
+
+    fn are_equal(&mut self, one: &Value, other: &Value) -> Result<bool, Trouble> {
         self.weigh(one)?;
         if one.is_same(other) {
             return Ok(true);
@@ -296,6 +313,32 @@ impl Vm<'_> {
     }
 }
 
+/// What [`Vm::field`] finds, where that is an object's own and nothing has to be counted.
+#[inline(always)]
+pub(super) fn plain_field(object: &Value, key: &Value) -> Option<ManuallyDrop<Value>> {
+    match (object, key) {
+        (_, Value::Text(text)) if text.bytes().len() > LONG => None,
+        (Value::Table(table), _) => Some(ManuallyDrop::new(table.find(key)?.clone())),
+        (Value::Library(library), Value::Text(name)) => {
+            Some(ManuallyDrop::new(Value::Native(library.function(name.bytes())?)))
+        }
+        _ => None,
+    }
+}
+
+#[inline]
+pub(super) fn compared(kind: Comparison, one: f64, other: f64) -> bool {
+    match kind {
+        Comparison::Equal => one == other,
+        Comparison::Unequal => one != other,
+        Comparison::Less => one < other,
+        Comparison::LessOrEqual => one <= other,
+        Comparison::Greater => one > other,
+        Comparison::GreaterOrEqual => one >= other,
+    }
+}
+
+#[inline]
 pub(super) fn calculated(meter: &Meter, kind: Arithmetic, one: f64, other: f64) -> f64 {
     match kind {
         Arithmetic::Add => one + other,

@@ -1,0 +1,62 @@
+//! What scripts are charged is part of the replicated state: beside an older build, a quicker machine has to end them at
+//! the same place. These numbers change only with a new feature level.
+
+use super::*;
+
+/// Each with what it returns, and the least steps, effort and bytes with which it does.
+const CHARGES: &[(&str, &str, [u64; 3])] = &[
+    // Few fields become many, and keep their order.
+    (
+        "local t, s = {}, '' for i = 1, 12 do t['k' .. 20 - i] = i end t.k19 = nil t[-0.0] = 0 \
+         for k, v in pairs(t) do s = s .. v end return s .. t[0]",
+        "2345678910111200",
+        [168, 0, 3_018],
+    ),
+    (
+        "local t, long = {a = 1}, ('x'):rep(2000) local n = t[long] or 0 t[long] = 2 \
+         for i = 1, 50 do n = n + t[long] + t.a + (t[long .. i] or 0) end return n",
+        "150",
+        [5_364, 7_917, 7_848],
+    ),
+    (
+        "local t = {} for i = 1, 200 do t[i + 0.5] = i t[i - 2.5] = nil end return next(t)",
+        "198.5",
+        [1_612, 0, 1_670],
+    ),
+    (
+        "local t, n = {}, 0 for i = 300, 1, -1 do t[i] = {i} end \
+         for i, v in ipairs(t) do n = n + v[1] end return n",
+        "45150",
+        [3_316, 0, 75_400],
+    ),
+    // `ipairs` needs the room of a call.
+    (
+        "local function deep(n) for _ in ipairs({1}) do end local fine, m = pcall(deep, n + 1) \
+         return fine and m or n end return deep(1)",
+        "99",
+        [2_094, 8, 1_509],
+    ),
+    (
+        "local t, n = setmetatable({}, {__index = function(_, k) return #k end}), 0 \
+         for i = 1, 300 do n = n + t.abc + math.max(i, 2, 3) + select('#', unpack(ARGV)) \
+         if i % 7 < 2 and tostring(i) ~= '7' then n = n + 1 end end return n",
+        "46737",
+        [8_795, 0, 2_483],
+    ),
+];
+
+#[test]
+fn scripts_are_charged_as_they_always_were() {
+    let within: [fn(u64) -> Limits; 3] = [
+        |steps| Limits { steps, ..LIMITS },
+        |effort| Limits { effort, ..LIMITS },
+        |bytes| Limits { bytes: bytes as usize, ..LIMITS },
+    ];
+    for (script, result, least) in CHARGES {
+        for (within, least) in within.iter().zip(least) {
+            assert_eq!(run_within(within(*least), script).as_deref(), Ok(*result), "{script}");
+            let with_less = least.checked_sub(1).map(|less| run_within(within(less), script));
+            assert!(with_less.is_none_or(|result| result.is_err()), "{least}: {script}");
+        }
+    }
+}
