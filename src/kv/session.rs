@@ -8,6 +8,7 @@
 
 mod kept;
 mod moved;
+mod replies;
 mod stored;
 
 use super::reply::{Reply, ReplyError};
@@ -15,6 +16,7 @@ use crate::ids::Bucket;
 use crate::limits;
 use crate::time::UnixMillis;
 use kept::Kept;
+use replies::Replies;
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -95,8 +97,7 @@ struct Session {
     low: u64,
     /// The latest expiry of all its requests: after it none of them may be applied.
     expires: UnixMillis,
-    #[serde(serialize_with = "kept::small_replies")]
-    replies: BTreeMap<u64, Kept>,
+    replies: Replies,
 }
 
 /// What is to be done with a request.
@@ -161,7 +162,7 @@ impl Sessions {
             return Verdict::Refuse(ReplyError::not_done(why));
         }
         let session = self.sessions.get(&request.client);
-        if let Some(kept) = session.and_then(|session| session.reply_to(request.sequence)) {
+        if let Some(kept) = session.and_then(|session| session.replies.get(request.sequence)) {
             return Verdict::Again(kept.reply.clone());
         }
         let low = session.map_or(0, |session| session.low).max(request.lowest_unanswered);
@@ -175,7 +176,7 @@ impl Sessions {
         // The replies to later requests cannot be acknowledged before it is answered: room might never come.
         if level >= OVERDRAFT_LEVEL
             && request.sequence == low
-            && session.is_some_and(|it| it.replies.range(low..).next().is_some())
+            && session.is_some_and(|it| it.replies.from(low).next().is_some())
             && self.bytes / OVERDRAFT < bounds.bytes
         {
             return Verdict::Apply;
@@ -251,10 +252,12 @@ impl Sessions {
         }
         if low > session.low {
             session.low = low;
-            let kept = session.replies.split_off(&session.low);
-            let gone = std::mem::replace(&mut session.replies, kept);
-            self.bytes -= gone.values().map(cost).sum::<u64>();
-            self.dirty_replies.extend(kept::rows_of(client, &gone));
+            session.replies.forget_below(low, |sequence, kept| {
+                self.bytes -= cost(kept);
+                if kept.has_row {
+                    self.dirty_replies.insert((client, sequence));
+                }
+            });
         }
         for (sequence, kept) in replies {
             self.bytes += cost(&kept);
@@ -281,7 +284,8 @@ impl Sessions {
             self.counted.take();
             if let Some(session) = self.sessions.remove(&client) {
                 self.bytes -= session.bytes();
-                self.dirty_replies.extend(kept::rows_of(client, &session.replies));
+                let with_rows = session.replies.iter().filter(|(_, kept)| kept.has_row);
+                self.dirty_replies.extend(with_rows.map(|(sequence, _)| (client, *sequence)));
             }
             self.dirty.insert(client);
         }
@@ -289,22 +293,17 @@ impl Sessions {
 }
 
 impl Session {
-    fn reply_to(&self, sequence: u64) -> Option<&Kept> {
-        // Nearly all requests are newer than the last, which is found without a search.
-        self.replies.last_key_value().filter(|(last, _)| **last >= sequence)?;
-        self.replies.get(&sequence)
-    }
-
     /// Replies left, and bytes given back, once everything below `low` is forgotten.
     fn acknowledged_by(&self, low: u64) -> (u64, u64) {
         let all = (self.replies.len() as u64, 0);
         self.replies
-            .range(..low)
+            .iter()
+            .take_while(|(sequence, _)| *sequence < low)
             .fold(all, |(left, bytes), (_, kept)| (left - 1, bytes + cost(kept)))
     }
 
     fn bytes(&self) -> u64 {
-        self.replies.values().map(cost).sum()
+        self.replies.iter().map(|(_, kept)| cost(kept)).sum()
     }
 }
 

@@ -47,7 +47,7 @@ impl Sessions {
         };
         let mut bytes = 0;
         let from = after.map_or(Some(0), |after| after.checked_add(1));
-        let rest = from.map(|from| session.replies.range(from..)).into_iter().flatten();
+        let rest = from.map(|from| session.replies.from(from)).into_iter().flatten();
         for (sequence, kept) in rest {
             let Some(bucket) = kept.bucket.filter(|bucket| ranges.contains(*bucket)) else {
                 continue;
@@ -80,7 +80,7 @@ impl Sessions {
             }
             last = Some(piece.client);
             let is_new =
-                |kept: &&MovedReply| known.is_none_or(|s| !s.replies.contains_key(&kept.sequence));
+                |kept: &&MovedReply| known.is_none_or(|s| s.replies.get(kept.sequence).is_none());
             let added = piece.replies.iter().filter(is_new);
             bytes += added.map(|kept| kept.reply.bytes() as u64 + 32).sum::<u64>();
         }
@@ -149,7 +149,7 @@ mod tests {
         let sessions = filled();
         let whole = copied(&sessions, usize::MAX);
         assert_eq!(whole.sessions.len(), 3, "also of who has no reply the lowest number counts");
-        assert_eq!(whole.sessions[&1].replies.keys().copied().collect::<Vec<_>>(), [1, 3]);
+        assert_eq!(whole.sessions[&1].replies.iter().map(|it| it.0).collect::<Vec<_>>(), [1, 3]);
         let bytes = whole.sessions.values().map(super::super::Session::bytes).sum::<u64>();
         assert_eq!(whole.bytes, bytes);
         let pieces = copied(&sessions, 1);
@@ -167,14 +167,14 @@ mod tests {
             replies: vec![MovedReply { sequence: 4, bucket: Bucket(9), reply: Reply::Ok }],
         };
         sessions.take_in(&piece, UnixMillis(5), LEVEL_NEWEST);
-        assert_eq!(sessions.sessions[&1].replies.keys().copied().collect::<Vec<_>>(), [3, 4]);
+        assert_eq!(sessions.sessions[&1].replies.iter().map(|it| it.0).collect::<Vec<_>>(), [3, 4]);
         let late = MovedSession { low: 1, ..piece.clone() };
         let late = MovedSession {
             replies: vec![MovedReply { sequence: 1, ..late.replies[0].clone() }],
             ..late
         };
         sessions.take_in(&late, UnixMillis(5), LEVEL_NEWEST);
-        assert_eq!(sessions.sessions[&1].replies.keys().copied().collect::<Vec<_>>(), [3, 4]);
+        assert_eq!(sessions.sessions[&1].replies.iter().map(|it| it.0).collect::<Vec<_>>(), [3, 4]);
         let over = MovedSession { client: 77, expires: UnixMillis(5), ..piece };
         sessions.take_in(&over, UnixMillis(5), LEVEL_NEWEST);
         assert!(!sessions.sessions.contains_key(&77));

@@ -15,7 +15,7 @@ impl Sessions {
             );
         }
         for (client, sequence) in std::mem::take(&mut self.dirty_replies) {
-            let kept = self.sessions.get(&client).and_then(|it| it.replies.get(&sequence));
+            let kept = self.sessions.get(&client).and_then(|it| it.replies.get(sequence));
             let row = kept.filter(|kept| kept.has_row).map(|kept| codec::encode(kept).into());
             write([client, sequence].map(u64::to_be_bytes).as_flattened(), row);
         }
