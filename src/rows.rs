@@ -15,8 +15,12 @@
 
 use crate::ids::{Bucket, Epoch, GroupId};
 use bytes::Bytes;
+use smallvec::SmallVec;
 use std::ops::Deref;
 use std::sync::Arc;
+
+/// Values of up to so many bytes are copied, larger ones shared. The nodes of collections are below it.
+pub const COPIED_BYTES_MAX: usize = 4608;
 
 /// What a state machine may do with its rows. Reads see all earlier writes of the same machine.
 pub trait Rows {
@@ -31,11 +35,14 @@ pub trait Rows {
     /// Calls `each` with the rows of `from..to` in order until it answers `false`.
     fn range(&self, from: &[u8], to: &[u8], each: &mut dyn FnMut(&[u8], &[u8]) -> bool);
 
-    /// These rows may be asked for soon.
+    /// These rows may be asked for soon. Waits for no disk, nor do the next two.
     fn foresee(&self, _keys: impl Iterator<Item: AsRef<[u8]>>) {}
 
-    /// These nodes of trees are gone through soon. No disk is asked.
+    /// These nodes of trees are gone through soon.
     fn warm_nodes<'a>(&self, _keys: impl Iterator<Item = &'a PartKey>) {}
+
+    /// These are written next, whatever they held.
+    fn foresee_writes(&self, _keys: impl Iterator<Item = PartKey>) {}
 
     /// Whether rows that are not [at hand](Rows::is_at_hand) have come from the disk of late.
     fn waits_for_disk(&self) -> bool {
@@ -63,7 +70,7 @@ pub trait Rows {
     /// Writes a row.
     fn put(&mut self, key: Vec<u8>, value: Bytes);
 
-    /// The same for a small value that its owner keeps.
+    /// The same for a value that its owner keeps, of [`COPIED_BYTES_MAX`] at most.
     fn put_copy(&mut self, key: &[u8], value: &[u8]) {
         self.put(key.to_vec(), Bytes::copy_from_slice(value));
     }
@@ -77,6 +84,22 @@ pub type Signposts = Arc<[u64]>;
 
 /// The key of a row in the space of parts.
 pub type PartKey = [u8; 32];
+
+/// The key of a row or of an element, while a command is at it. Most take no memory of their own.
+pub type ShortKey = SmallVec<[u8; KEY_ROOM_BYTES]>;
+
+/// The key that these two parts make.
+#[inline(always)]
+#[must_use]
+pub fn joined(head: &[u8], rest: &[u8]) -> ShortKey {
+    let (mut key, length) = ([0; KEY_ROOM_BYTES], head.len() + rest.len());
+    if length > KEY_ROOM_BYTES {
+        return [head, rest].concat().into();
+    }
+    key[..head.len()].copy_from_slice(head);
+    key[head.len()..length].copy_from_slice(rest);
+    ShortKey::from_buf_and_len(key, length)
+}
 
 /// A value while it is looked at.
 #[derive(Clone, Copy, Debug)]
@@ -151,6 +174,22 @@ pub fn bucket_prefix(
     let mut key = Vec::with_capacity(KEY_ROOM_BYTES);
     key.extend_from_slice(&of_bucket(DATA, group, generation, bucket, epoch));
     key
+}
+
+/// The key of one of these rows.
+#[inline]
+#[must_use]
+pub fn data_row(
+    group: GroupId,
+    generation: RowGeneration,
+    bucket: Bucket,
+    epoch: Epoch,
+    (hash, key): (u64, &[u8]),
+) -> ShortKey {
+    let mut head = [0; 21];
+    head[..15].copy_from_slice(&of_bucket(DATA, group, generation, bucket, epoch));
+    head[15..].copy_from_slice(&hash.to_be_bytes()[2..]);
+    joined(&head, key)
 }
 
 /// The start of every row that is a part of a collection, in one life of a bucket.

@@ -35,6 +35,11 @@ impl Words {
         if !spec.subcommands.is_empty() {
             spec = lookup_subcommand(spec, words.get(1)?)?;
         }
+        Self::of(spec, words)
+    }
+
+    /// The same for words that are known to name this one.
+    pub(in crate::kv) fn of(spec: &'static Spec, words: Vec<Bytes>) -> Option<Self> {
         spec.run?;
         spec.takes(words.len()).then_some(Self { spec, words, random: 0 })
     }

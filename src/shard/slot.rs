@@ -12,6 +12,9 @@ use memchr::memchr;
 /// Takes 16 bytes at a time: a key's bucket is computed at several steps of its way.
 static CRC16: Crc<u16, Table<16>> = Crc::<u16, Table<16>>::new(&CRC_16_XMODEM);
 
+/// Most keys are no longer.
+const PADDED_BYTES: usize = 64;
+
 /// The bucket of `key`.
 ///
 /// If the key contains a `{` and, after it, a `}` with at least one byte between the first `{` and
@@ -20,7 +23,17 @@ static CRC16: Crc<u16, Table<16>> = Crc::<u16, Table<16>>::new(&CRC_16_XMODEM);
 /// A key is in the same bucket in each database.
 #[must_use]
 pub fn bucket_of(key: &[u8]) -> Bucket {
-    Bucket(CRC16.checksum(hashed_part(database::split(key).1)) % BUCKETS)
+    Bucket(checksum(hashed_part(database::split(key).1)) % BUCKETS)
+}
+
+/// What is left over of 16 bytes would be taken one by one. This CRC begins at 0, so zeros in front change nothing.
+fn checksum(bytes: &[u8]) -> u16 {
+    let mut padded = [0; PADDED_BYTES];
+    let Some(start) = PADDED_BYTES.checked_sub(bytes.len()).filter(|_| bytes.len() % 16 > 3) else {
+        return CRC16.checksum(bytes);
+    };
+    padded[start..].copy_from_slice(bytes);
+    CRC16.checksum(&padded[start - start % 16..])
 }
 
 /// The bytes of `key` that decide its bucket.
@@ -38,6 +51,14 @@ fn hashed_part(key: &[u8]) -> &[u8] {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn zeros_in_front_change_no_checksum() {
+        let bytes = Vec::from_iter(1..=100);
+        for key in (0..bytes.len()).map(|length| &bytes[..length]) {
+            assert_eq!(checksum(key), CRC16.checksum(key));
+        }
+    }
 
     #[test]
     fn known_keys_have_their_known_bucket() {

@@ -64,8 +64,9 @@ const WORDS_FORBIDDEN: &[&str] = &[
     "thread_local",
 ];
 
-/// One file may say one of them: the order of an `IndexMap` does not depend on its hash.
-const WORD_ALLOWED: (&str, &str) = ("lua/value.rs", "RandomState");
+/// Who may say one of them: the order of an `IndexMap` does not depend on its hash.
+const WORDS_ALLOWED: &[(&str, &str)] =
+    &[("lua/value.rs", "RandomState"), ("kv/machine/hand.rs", "RandomState")];
 
 /// Beginnings of paths that do not occur there.
 const PATHS_FORBIDDEN: &[&str] = &[
@@ -248,8 +249,9 @@ impl File<'_> {
 
     fn check_thinking(&self, tokens: &[Token], wrong: &mut Vec<String>) {
         let folder = self.folder();
-        let is_forbidden =
-            |word: &str| WORDS_FORBIDDEN.contains(&word) && (self.name, word) != WORD_ALLOWED;
+        let is_forbidden = |word: &str| {
+            WORDS_FORBIDDEN.contains(&word) && !WORDS_ALLOWED.contains(&(self.name, word))
+        };
         for token in tokens.iter().filter(|token| is_forbidden(&token.text)) {
             self.complain(token.line, &format!("{folder} does without {}", token.text), wrong);
         }

@@ -71,6 +71,12 @@ impl BucketState {
         (self.epoch, self.keys, self.bytes) = (epoch, 0, 0);
     }
 
+    /// Whether its keys of that epoch are removed when they are due. What has left is not touched: it may still be copied
+    /// as it was handed off. What is coming may go: when it is served, the time is not before this.
+    pub(super) fn is_swept_in(&self, epoch: Epoch) -> bool {
+        self.ownership != Ownership::Left && self.epoch == epoch
+    }
+
     /// The epoch after this one.
     pub(super) fn next_epoch(&self) -> Epoch {
         Epoch(self.epoch.0.checked_add(1).expect("fewer than 2^31 lives of a bucket"))

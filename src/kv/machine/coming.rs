@@ -246,7 +246,8 @@ impl Machine {
     ) -> Result<(), DamagedRow> {
         let bucket = bucket_of(key);
         let epoch = self.buckets.get(bucket).expect("a bucket of a key").epoch;
-        let row = self.layout.data(bucket, epoch, key_hash(&self.meta.hash_key, key), key);
+        let row =
+            self.layout.data(bucket, epoch, key_hash(&self.meta.hash_key, key), key).into_vec();
         let before = if fresh { None } else { rows.look(&row, Held::read).transpose()? };
         if let Some(deadline) = before.as_ref().and_then(Held::due) {
             self.delete_due(rows, deadline, &row);

@@ -3,16 +3,16 @@
 //! last node once.
 
 use super::foresight::FORESEEN_NODES;
+use super::hand::{Hand, Opened};
 use super::notes::{Notes, Presence};
 use super::slot::{Life, Slot};
 use super::state::Machine;
 use crate::controls::{Control, active};
-use crate::ids::{Bucket, Epoch};
+use crate::ids::Bucket;
 use crate::kv::command::Command;
 use crate::kv::events::Class;
 use crate::kv::keys::{Collection, Entry, Value};
 use crate::rows::Rows;
-use std::collections::BTreeMap;
 
 /// With more bytes it is cleared before the entry is over.
 const DESK_BYTES_MAX: usize = 4 * 1024 * 1024;
@@ -27,17 +27,13 @@ const NODES_LEVEL: u32 = 15;
 const LASTING_LEVEL: u32 = 31;
 const LASTING_BYTES_MAX: usize = 1024 * 1024;
 
-/// A data row, and what happened to its key.
-pub(super) type RowEvent = (Vec<u8>, Class, &'static str);
+/// A key, and what happened to it.
+pub(super) type DeskEvent = (Vec<u8>, Class, &'static str);
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
 pub(super) struct Desk {
-    /// By data row.
-    pub(super) keys: BTreeMap<Vec<u8>, (Slot, Entry)>,
-    /// Bucket, epoch and row of the one that was opened last, which is often the next. It is among `keys`, and
-    /// no bucket changes hands or epoch before the desk is cleared.
-    pub(super) last: Option<(Bucket, Epoch, Vec<u8>)>,
+    pub(super) keys: Hand,
     /// What they and their changes take, about.
     pub(super) bytes: usize,
     /// What their nodes take that have changed.
@@ -45,7 +41,7 @@ pub(super) struct Desk {
     /// What was put here since those that had not changed went, about.
     looked_at: usize,
     /// The events of the last command, if anybody listens.
-    pub(super) events: Vec<RowEvent>,
+    pub(super) events: Vec<DeskEvent>,
     /// No client has asked: what is looked up is neither hit nor miss.
     pub(super) is_rehearsal: bool,
 }
@@ -66,8 +62,8 @@ impl Desk {
 
     /// Notes the events of the last command, and which keys came and went with them.
     pub(super) fn tell(&mut self, notes: &Notes) {
-        for (row, class, event) in self.events.drain(..) {
-            let Some((slot, entry)) = self.keys.get_mut(&row) else { continue };
+        for (key, class, event) in self.events.drain(..) {
+            let Some(Opened { slot, entry, .. }) = self.keys.open(&key) else { continue };
             let is_there = entry.value().is_some();
             notes.written(slot.key(), slot.presence, is_there);
             notes.changed(class, event, slot.key());
@@ -79,15 +75,15 @@ impl Desk {
     }
 
     /// Puts a key here. Those that one command only looks at do not pile up.
-    pub(super) fn put(&mut self, row: Vec<u8>, slot: Slot, entry: Entry) {
-        let bytes = row.len() + entry.bytes();
+    pub(super) fn put(&mut self, key: Box<Opened>) {
+        let bytes = key.slot.row().len() + key.entry.bytes();
         if self.looked_at > DESK_BYTES_MAX {
-            self.keys.retain(|_, (_, entry)| entry.changes().0);
+            self.keys.retain(|entry| entry.changes().0);
             self.looked_at = 0;
         }
         self.looked_at += bytes;
         self.bytes += bytes;
-        self.keys.insert(row, (slot, entry));
+        self.keys.add(key);
     }
 }
 
@@ -138,19 +134,15 @@ impl Machine {
     }
 
     fn take_off_desk(&mut self, rows: &mut impl Rows, key: &[u8]) {
-        if !self.desk.keys.is_empty()
-            && let Ok((.., row)) = self.row_of(key)
-            && let Some((slot, entry)) = self.desk.keys.remove(&row)
-        {
-            self.desk.last = None;
-            self.write_if_changed(rows, slot, entry);
+        if let Some(key) = self.desk.keys.remove(key) {
+            self.write_if_changed(rows, key.slot, key.entry);
         }
     }
 
     /// Writes down what has changed on the desk.
     pub(super) fn clear_desk(&mut self, rows: &mut impl Rows) {
-        for (slot, entry) in std::mem::take(&mut self.desk).keys.into_values() {
-            self.write_if_changed(rows, slot, entry);
+        for key in std::mem::take(&mut self.desk).keys.into_sorted() {
+            self.write_if_changed(rows, key.slot, key.entry);
         }
     }
 
@@ -176,9 +168,7 @@ impl Machine {
             Some(Value::Collection(mut held)) => {
                 self.write_nodes(rows, slot.bucket(), &mut held);
                 if is_there {
-                    let mut value = Vec::with_capacity(held.row_bytes());
-                    held.write(&mut value);
-                    self.put_collection(rows, slot, deadline, &value, held.trunk().bytes);
+                    self.put_collection(rows, slot, deadline, &held);
                 } else {
                     self.remove_row(rows, slot);
                 }

@@ -2,9 +2,10 @@
 //! written here.
 
 use super::budget::Budget;
-use super::desk::{Desk, RowEvent};
+use super::desk::{Desk, DeskEvent};
 use super::fault::{Answer, Fault};
-use super::layout::{Held, Layout, data_key};
+use super::hand::Opened;
+use super::layout::{Held, Layout};
 use super::reads::reply_of;
 use super::state::Machine;
 use super::texts;
@@ -60,9 +61,9 @@ struct Here<'a, R> {
     outlet: Option<&'a dyn Outlet>,
     /// See [`Machine::on_wait`].
     on_wait: Option<&'a dyn Fn()>,
-    /// The key's data row, if anybody listens to events.
-    row: Option<Vec<u8>>,
-    events: RefCell<Vec<RowEvent>>,
+    /// Its name, if anybody listens to events.
+    key: Option<Vec<u8>>,
+    events: RefCell<Vec<DeskEvent>>,
     grown: Cell<usize>,
     node_bytes: Cell<usize>,
 }
@@ -160,8 +161,8 @@ impl<R: Rows> Ground for Here<'_, R> {
     }
 
     fn notify(&self, class: Class, event: &'static str) {
-        if let Some(row) = &self.row {
-            self.events.borrow_mut().push((row.clone(), class, event));
+        if let Some(key) = &self.key {
+            self.events.borrow_mut().push((key.clone(), class, event));
         }
     }
 }
@@ -169,23 +170,20 @@ impl<R: Rows> Ground for Here<'_, R> {
 impl<R: Rows> Draft<'_, R> {
     /// Makes a key the last one of the desk.
     fn fetch(&mut self, key: &[u8]) -> Result<(), Fault> {
-        if self.desk.last.as_ref().is_some_and(|(.., row)| data_key(row) == Ok(key)) {
+        if self.desk.keys.open(key).is_some() {
             self.machine.effort.spend(Cost::Touch);
             return Ok(());
         }
         let (bucket, epoch, row) = self.machine.row_of(key)?;
         self.ground.home = (bucket, epoch);
         self.machine.effort.spend(Cost::Touch);
-        if !self.desk.keys.contains_key(&row) {
-            let mut slot = self.machine.load(self.rows, bucket, row.clone(), key.len())?;
-            let entry = match slot.live.take() {
-                Some(held) => entry_of(held, &self.ground)?,
-                None => Entry::default(),
-            };
-            slot.rings = false;
-            self.desk.put(row.clone(), slot, entry);
-        }
-        self.desk.last = Some((bucket, epoch, row));
+        let mut slot = self.machine.load(self.rows, bucket, row, key.len())?;
+        let entry = match slot.live.take() {
+            Some(held) => entry_of(held, &self.ground)?,
+            None => Entry::default(),
+        };
+        slot.rings = false;
+        self.desk.put(Box::new(Opened { epoch, slot, entry }));
         Ok(())
     }
 }
@@ -193,9 +191,8 @@ impl<R: Rows> Draft<'_, R> {
 impl<R: Rows> Keys for Draft<'_, R> {
     fn open(&mut self, key: &Bytes) -> Result<(&mut Entry, &dyn Ground), Fault> {
         self.fetch(key)?;
-        let (bucket, epoch, row) = self.desk.last.as_ref().expect("just fetched");
-        let (slot, entry) = self.desk.keys.get_mut(row).expect("just fetched");
-        self.ground.home = (*bucket, *epoch);
+        let Opened { epoch, slot, entry } = self.desk.keys.last().expect("just fetched");
+        self.ground.home = (slot.bucket(), *epoch);
         slot.was_found |= entry.value().is_some();
         slot.rings |= self.rings;
         let notes = &self.machine.notes;
@@ -203,7 +200,7 @@ impl<R: Rows> Keys for Draft<'_, R> {
             self.lookups -= 1;
             notes.looked(key, entry.value().is_some());
         }
-        self.ground.row = notes.is_on().then(|| row.clone());
+        self.ground.key = notes.is_on().then(|| key.to_vec());
         Ok((entry, &self.ground))
     }
 
@@ -323,7 +320,7 @@ impl Machine {
             level: budget.level(),
             outlet,
             on_wait: None,
-            row: None,
+            key: None,
             events: RefCell::default(),
             grown: Cell::new(0),
             node_bytes: Cell::new(0),

@@ -22,7 +22,7 @@ pub(super) const FORESEEN_NODES: usize = 32;
 const KEYS_MIN: usize = 3;
 /// The rows of more would push each other out of the processor's caches.
 const KEYS_MAX: usize = 256;
-/// While they come from the disk, they go to the kernel's cache.
+/// While they come from the disk, larger caches keep them.
 const SLOW_KEYS_MAX: usize = 4_096;
 /// A longer key takes longer to hash than to wait for in memory.
 const KEY_BYTES_MAX: usize = 128;
@@ -83,8 +83,11 @@ impl Machine {
 
     /// The keys of these due rows are removed next. They were written a whole time to live ago.
     pub(super) fn foresee_due(&self, rows: &impl Rows, due: &[Vec<u8>]) {
-        if due.len() > 1 && rows.waits_for_disk() {
+        if due.len() > 1 {
             let places = due.iter().filter_map(|row| due_place(row).ok());
+            let places = places.filter(|(bucket, epoch, ..)| {
+                self.buckets.get(*bucket).is_some_and(|state| state.is_swept_in(*epoch))
+            });
             rows.foresee(
                 places.map(|(bucket, epoch, hash, key)| self.layout.data(bucket, epoch, hash, key)),
             );
@@ -101,7 +104,7 @@ impl Machine {
         // A few that were just read are still there.
         if nodes.len() == FORESEEN_NODES {
             let epoch = self.buckets.get(bucket).unwrap_or_default().epoch;
-            rows.foresee(nodes.map(|node| self.layout.part(bucket, epoch, tree, node)));
+            rows.foresee_writes(nodes.map(|node| self.layout.part(bucket, epoch, tree, node)));
         }
     }
 }

@@ -24,8 +24,8 @@ use super::fault::DamagedRow;
 use crate::ids::{Bucket, Epoch, GroupId};
 use crate::kv::keys::{Collection, Head};
 use crate::rows::{
-    Glance, PartKey, RowGeneration, bucket_prefix, generation_prefix, meta_key, part_key,
-    parts_prefix, prefix_end,
+    Glance, PartKey, RowGeneration, ShortKey, bucket_prefix, data_row, generation_prefix, meta_key,
+    part_key, parts_prefix, prefix_end,
 };
 use crate::time::UnixMillis;
 use bytes::{BufMut, Bytes};
@@ -61,17 +61,14 @@ impl Layout {
     }
 
     /// The key of a data row.
-    pub(super) fn data(self, bucket: Bucket, epoch: Epoch, hash: u64, key: &[u8]) -> Vec<u8> {
-        let mut row = self.place(bucket, epoch, hash);
-        row.extend_from_slice(key);
-        row
+    #[inline]
+    pub(super) fn data(self, bucket: Bucket, epoch: Epoch, hash: u64, key: &[u8]) -> ShortKey {
+        data_row(self.group, self.generation, bucket, epoch, (hash, key))
     }
 
     /// The first place at which a key of this hash may stand.
     pub(super) fn place(self, bucket: Bucket, epoch: Epoch, hash: u64) -> Vec<u8> {
-        let mut row = bucket_prefix(self.group, self.generation, bucket, epoch);
-        row.extend_from_slice(&hash.to_be_bytes()[8 - HASH_BYTES..]);
-        row
+        self.data(bucket, epoch, hash, &[]).into_vec()
     }
 
     /// Behind all keys of a bucket.
@@ -215,11 +212,14 @@ pub(super) fn begin_value(
     row
 }
 
+pub(super) fn is_collection(row: &[u8]) -> bool {
+    row.first().is_some_and(|flags| flags & IS_COLLECTION != 0)
+}
+
 /// Of a data row's value that is a collection.
 fn head_of(row: &[u8]) -> Option<Head> {
     let before = deadline_of(row).map_or(0, |(_, before)| before);
-    let is_collection = row.first().is_some_and(|flags| flags & IS_COLLECTION != 0);
-    if is_collection { Head::read(&row[before..]) } else { None }
+    if is_collection(row) { Head::read(&row[before..]) } else { None }
 }
 
 /// Whether a data row's value has rows besides this one.
@@ -255,8 +255,7 @@ impl Held {
     /// Reads a data row's value.
     pub(super) fn read(row: Glance<'_>) -> Result<Self, DamagedRow> {
         let (deadline, before) = deadline_of(&row)?;
-        let is_collection = row[0] & IS_COLLECTION != 0;
-        Ok(Self { deadline, is_collection, value: row.keep_from(before) })
+        Ok(Self { deadline, is_collection: is_collection(&row), value: row.keep_from(before) })
     }
 
     /// Bytes of the value, of a collection with its nodes.
@@ -296,7 +295,7 @@ mod tests {
     fn rows_read_as_they_were_written() {
         let layout = Layout { group: GroupId(3), generation: RowGeneration(2) };
         let (bucket, epoch, hash) = (Bucket(0x1234), Epoch(7), 0x0102_0304_0506);
-        let data = layout.data(bucket, epoch, hash, b"key");
+        let data = layout.data(bucket, epoch, hash, b"key").into_vec();
         assert_eq!((data_hash(&data), data_key(&data)), (Ok(hash), Ok(&b"key"[..])));
         assert!(
             data < layout.bucket_end(bucket, epoch) && data > layout.place(bucket, epoch, hash)

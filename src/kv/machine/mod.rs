@@ -12,7 +12,7 @@
 //! | `postponing` | the rest of a pipeline that is too much for one entry |
 //! | `queue` | commands that must not overtake one that waits for a bucket |
 //! | `buckets` | how the group stands to each bucket, in which epoch, and how much each holds |
-//! | `draft`, `desk`, `trees` | collections: read, in the hand while an entry is applied, and the removal of their nodes |
+//! | `draft`, `desk`, `hand`, `trees` | collections: read, in the hand while an entry is applied, and the removal of their nodes |
 //! | `texts` | long strings, in parts |
 //! | `watches` | keys that clients watch until their EXEC |
 //! | `bells`, `rehearsal` | keys at which clients wait for something to take, and whether it would find some |
@@ -51,6 +51,7 @@ mod due;
 mod expiry;
 mod fault;
 mod foresight;
+mod hand;
 mod keepers;
 mod keyspace;
 mod layout;

@@ -159,7 +159,8 @@ impl Machine {
             }
             let from = match behind.filter(|place| place.bucket == bucket) {
                 Some(place) => {
-                    let mut row = self.layout.data(bucket, state.epoch, place.hash, &place.key);
+                    let mut row =
+                        self.layout.data(bucket, state.epoch, place.hash, &place.key).into_vec();
                     row.push(0);
                     row
                 }

@@ -3,7 +3,7 @@
 
 use super::buckets::Ownership;
 use super::fault::{DamagedRow, Fault};
-use super::layout::{Held, begin_value, data_key, earlier};
+use super::layout::{Held, begin_value, data_key, deadline_of, earlier, is_collection};
 use super::marks::What;
 use super::notes::Presence;
 use super::state::Machine;
@@ -13,10 +13,10 @@ use crate::ids::{Bucket, Epoch};
 use crate::kv::command::Deadline;
 use crate::kv::exceeded;
 use crate::kv::hash::key_hash;
-use crate::kv::keys::{Head, WHOLE_BYTES_MAX};
+use crate::kv::keys::{Collection, Head, WHOLE_BYTES_MAX};
 use crate::kv::reply::ReplyError;
 use crate::limits::KEY_BYTES_MAX;
-use crate::rows::Rows;
+use crate::rows::{COPIED_BYTES_MAX, Rows, ShortKey};
 use crate::shard::bucket_of;
 use crate::time::UnixMillis;
 use bytes::Bytes;
@@ -26,14 +26,15 @@ use bytes::Bytes;
 pub(super) struct Slot {
     bucket: Bucket,
     key_bytes: u64,
-    row: Vec<u8>,
+    row: ShortKey,
     stored: Option<Stored>,
     pub(super) presence: Presence,
     /// A command has found it on the desk.
     pub(super) was_found: bool,
     /// What is done to it may end the waiting of a client: see `Words::may_end_waits`.
     pub(super) rings: bool,
-    /// What the command sees; `None` also if the key has expired and its row is still there.
+    /// What the command sees; `None` also if the key has expired and its row is still there, or if it was
+    /// [not read](Machine::find_unread).
     pub(super) live: Option<Held>,
 }
 
@@ -50,14 +51,23 @@ struct Stored {
 }
 
 impl Stored {
-    fn of(held: &Held) -> Result<Self, DamagedRow> {
-        let (mut value_bytes, mut tree, mut first_expiry) = (held.value.len() as u64, None, None);
-        if held.is_collection {
-            let head = Head::read(&held.value).ok_or(DamagedRow("collections"))?;
+    #[inline]
+    fn new(
+        deadline: Option<UnixMillis>,
+        is_collection: bool,
+        value: &[u8],
+    ) -> Result<Self, DamagedRow> {
+        let (mut value_bytes, mut tree, mut first_expiry) = (value.len() as u64, None, None);
+        if is_collection {
+            let head = Head::read(value).ok_or(DamagedRow("collections"))?;
             (value_bytes, tree) = (value_bytes + head.bytes, (head.id > 0).then_some(head));
             first_expiry = head.first_expiry;
         }
-        Ok(Self { deadline: held.deadline, first_expiry, value_bytes, tree })
+        Ok(Self { deadline, first_expiry, value_bytes, tree })
+    }
+
+    fn of(held: &Held) -> Result<Self, DamagedRow> {
+        Self::new(held.deadline, held.is_collection, &held.value)
     }
 
     fn due(self) -> Option<UnixMillis> {
@@ -83,6 +93,16 @@ impl Slot {
 
     pub(super) fn bucket(&self) -> Bucket {
         self.bucket
+    }
+
+    pub(super) fn row(&self) -> &[u8] {
+        &self.row
+    }
+
+    /// How long it was to live when it was found, if it was there.
+    pub(super) fn life(&self) -> Option<Life> {
+        let stored = self.stored.filter(|_| self.presence == Presence::There)?;
+        Some(stored.deadline.map_or(Life::Endless, Life::Until))
     }
 
     /// For listeners it is a new key, even if it was there: Redis removes what it renames or copies over.
@@ -117,6 +137,17 @@ impl Machine {
         Ok(self.load(rows, bucket, row, key.len())?)
     }
 
+    /// Finds a key whose value nobody looks at.
+    pub(super) fn find_unread(&self, rows: &impl Rows, key: &[u8]) -> Result<Slot, Fault> {
+        let (bucket, _, row) = self.row_of(key)?;
+        let found = rows.look(&row, |value| {
+            let (deadline, before) = deadline_of(&value)?;
+            let stored = Stored::new(deadline, is_collection(&value), &value[before..]);
+            stored.map(|stored| (stored, value.len() - before))
+        });
+        Ok(self.slot(bucket, row, key.len(), found.transpose()?, None))
+    }
+
     /// Finds a key whose value is a string, if it has one.
     pub(super) fn find_text(&self, rows: &impl Rows, key: &[u8]) -> Result<Slot, Fault> {
         self.with_text(rows, self.find(rows, key)?)
@@ -138,41 +169,49 @@ impl Machine {
     }
 
     /// Reads a key's row.
+    #[inline]
     pub(super) fn load(
         &self,
         rows: &impl Rows,
         bucket: Bucket,
-        row: Vec<u8>,
+        row: ShortKey,
         key_bytes: usize,
     ) -> Result<Slot, DamagedRow> {
         let held = rows.look(&row, Held::read).transpose()?;
-        self.effort.spend(Cost::Row(row.len() + held.as_ref().map_or(0, |held| held.value.len())));
-        let stored = held.as_ref().map(Stored::of).transpose()?;
-        let live = held.filter(|held| held.is_live(self.meta.time));
-        let presence = match (&live, stored) {
-            (Some(_), _) => Presence::There,
-            (None, Some(_)) => Presence::Expired,
-            (None, None) => Presence::Absent,
+        let found = held.as_ref().map(|held| Ok((Stored::of(held)?, held.value.len())));
+        Ok(self.slot(bucket, row, key_bytes, found.transpose()?, held))
+    }
+
+    /// That of a row in which this was found, with a value of so many bytes.
+    #[inline(always)]
+    fn slot(
+        &self,
+        bucket: Bucket,
+        row: ShortKey,
+        key_bytes: usize,
+        found: Option<(Stored, usize)>,
+        held: Option<Held>,
+    ) -> Slot {
+        let (stored, value_bytes) = found.unzip();
+        self.effort.spend(Cost::Row(row.len() + value_bytes.unwrap_or(0)));
+        let presence = match stored.map(|stored| stored.deadline) {
+            None => Presence::Absent,
+            Some(Some(deadline)) if deadline <= self.meta.time => Presence::Expired,
+            Some(_) => Presence::There,
         };
-        Ok(Slot {
-            bucket,
-            key_bytes: key_bytes as u64,
-            row,
-            stored,
-            presence,
-            was_found: false,
-            rings: true,
-            live,
-        })
+        let (key_bytes, live) = (key_bytes as u64, held.filter(|_| presence == Presence::There));
+        Slot { bucket, key_bytes, row, stored, presence, was_found: false, rings: true, live }
     }
 
     /// Where a key's row is, in this life of its bucket.
-    pub(super) fn row_of(&self, key: &[u8]) -> Result<(Bucket, Epoch, Vec<u8>), Fault> {
+    #[inline]
+    pub(super) fn row_of(&self, key: &[u8]) -> Result<(Bucket, Epoch, ShortKey), Fault> {
         let (bucket, epoch) = self.home_of(key)?;
         let hash = key_hash(&self.meta.hash_key, key);
         Ok((bucket, epoch, self.layout.data(bucket, epoch, hash, key)))
     }
 
+    #[inline]
     fn home_of(&self, key: &[u8]) -> Result<(Bucket, Epoch), Fault> {
         let bucket = bucket_of(key);
         let state = self.buckets.served(bucket)?;
@@ -245,19 +284,20 @@ impl Machine {
         self.write(rows, slot, stored, row);
     }
 
-    /// Gives a key this collection, whose nodes have so many bytes.
+    /// Gives a key this collection, whose nodes are written.
     pub(super) fn put_collection(
         &mut self,
         rows: &mut impl Rows,
         slot: Slot,
         deadline: Option<UnixMillis>,
-        value: &[u8],
-        node_bytes: u64,
+        held: &Collection,
     ) {
-        let mut row = begin_value(deadline, true, value.len());
-        row.extend_from_slice(value);
+        let mut row = begin_value(deadline, true, held.row_bytes());
+        let before = row.len();
+        held.write(&mut row);
+        let value = &row[before..];
         let first_expiry = Head::read(value).and_then(|head| head.first_expiry);
-        let value_bytes = value.len() as u64 + node_bytes;
+        let value_bytes = value.len() as u64 + held.trunk().bytes;
         let stored = Stored { deadline, first_expiry, value_bytes, tree: None };
         self.write(rows, slot, stored, row);
     }
@@ -289,7 +329,11 @@ impl Machine {
         self.account(rows, &slot, Some(stored));
         self.wrote(&slot.row, row.len());
         self.effort.spend(Cost::Row(row.len()));
-        rows.put(slot.row, Bytes::from(row));
+        if row.len() <= COPIED_BYTES_MAX {
+            rows.put_copy(&slot.row, &row);
+        } else {
+            rows.put(slot.row.into_vec(), row.into());
+        }
     }
 
     /// Removes a key, also one that has expired and is still stored.
@@ -302,7 +346,7 @@ impl Machine {
     pub(super) fn remove_row(&mut self, rows: &mut impl Rows, slot: Slot) {
         if slot.stored.is_some() {
             self.account(rows, &slot, None);
-            rows.delete(slot.row);
+            rows.delete(slot.row.into_vec());
         } else if slot.was_found && self.budget.level() >= PASSING_LEVEL {
             self.watches.changed(&slot.row);
         }

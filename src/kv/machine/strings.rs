@@ -43,25 +43,22 @@ impl Machine {
             Expiry::Clear | Expiry::Keep => Life::Endless,
             Expiry::Set(deadline) => self.life_until(deadline, "set")?,
         };
-        let find = if get { Self::find_text } else { Self::find };
+        let find = if get { Self::find_text } else { Self::find_unread };
         let mut slot = find(self, rows, key)?;
-        let before = slot.live.take();
+        let (before, life) = (slot.live.take(), slot.life());
         if get {
             self.notes.looked(key, before.is_some());
         }
         let met = match condition {
             Condition::Always => true,
-            Condition::IfAbsent => before.is_none(),
-            Condition::IfPresent => before.is_some(),
+            Condition::IfAbsent => life.is_none(),
+            Condition::IfPresent => life.is_some(),
         };
-        if let Some(held) = before.as_ref().filter(|_| get) {
+        if let Some(held) = &before {
             self.budget.check_reply(held.value.len())?;
         }
         if met {
-            let life = match (&before, expiry) {
-                (Some(held), Expiry::Keep) => Life::of(held),
-                _ => given,
-            };
+            let life = life.filter(|_| expiry == Expiry::Keep).unwrap_or(given);
             self.put(rows, slot, life, value);
             self.notes.changed(Class::String, "set", key);
             if given != Life::Endless {
@@ -87,7 +84,7 @@ impl Machine {
     pub(super) fn mset(&mut self, rows: &mut impl Rows, pairs: &[(Bytes, Bytes)]) -> Answer {
         self.check_pairs(pairs)?;
         for (key, value) in pairs {
-            let slot = self.find(rows, key)?;
+            let slot = self.find_unread(rows, key)?;
             self.put(rows, slot, Life::Endless, value);
             self.notes.changed(Class::String, "set", key);
         }

@@ -75,12 +75,10 @@ impl Machine {
         rows.delete(row.to_vec());
         let (bucket, epoch, hash, key) = due_place(row)?;
         let living = self.buckets.get(bucket).ok_or(DamagedRow("deadlines"))?;
-        // What has left is not touched: it may still be copied as it was handed off. What is coming
-        // may go: when it is served, the time is not before this.
-        if living.ownership == Ownership::Left || living.epoch != epoch {
+        if !living.is_swept_in(epoch) {
             return Ok(());
         }
-        let data_row = self.layout.data(bucket, epoch, hash, key);
+        let data_row = self.layout.data(bucket, epoch, hash, key).into_vec();
         if living.ownership == Ownership::Coming && self.postpone(rows, &data_row, time)? {
             return Ok(());
         }
@@ -98,7 +96,7 @@ impl Machine {
         most: u64,
     ) -> Result<(), DamagedRow> {
         const DAMAGED: DamagedRow = DamagedRow("hashes");
-        let mut slot = self.load(rows, bucket, data_row.to_vec(), key.len())?;
+        let mut slot = self.load(rows, bucket, data_row.into(), key.len())?;
         let held = slot.live.take().ok_or(DAMAGED)?;
         let mut hash = held.collection()?.ok_or(DAMAGED)?;
         let weight = hash.bytes() / hash.len().max(1) / FIELD_BYTES;

@@ -141,8 +141,6 @@ impl Machine {
         mut text: Collection,
     ) {
         self.write_nodes(rows, slot.bucket(), &mut text);
-        let mut value = Vec::with_capacity(text.row_bytes());
-        text.write(&mut value);
-        self.put_collection(rows, slot, deadline, &value, text.trunk().bytes);
+        self.put_collection(rows, slot, deadline, &text);
     }
 }

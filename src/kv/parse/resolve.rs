@@ -62,7 +62,7 @@ pub(in crate::kv) fn parse_at(level: u32, found: Resolved, arguments: &[Bytes]) 
         N::Typed if found.subcommand.is_some_and(|it| it.name == "help") => {
             Ok(Parsed::Answer(help(found.command)))
         }
-        N::Typed => typed(level, arguments),
+        N::Typed => typed(level, found.spec(), arguments),
         N::Append
         | N::Decr
         | N::DecrBy
@@ -168,8 +168,8 @@ pub(in crate::kv) fn parse_at(level: u32, found: Resolved, arguments: &[Bytes]) 
 }
 
 /// A command on collections: its words go on as they are, if they make sense.
-fn typed(level: u32, arguments: &[Bytes]) -> Answer<Parsed> {
-    let words = Words::new(arguments.to_vec()).ok_or_else(ReplyError::syntax)?;
+fn typed(level: u32, spec: &'static Spec, arguments: &[Bytes]) -> Answer<Parsed> {
+    let words = Words::of(spec, arguments.to_vec()).ok_or_else(ReplyError::syntax)?;
     words.check(level)?;
     words.keys().try_for_each(|name| key(name).map(drop))?;
     fitting(Command::Words(words)).map(Parsed::Data)

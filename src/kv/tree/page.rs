@@ -24,7 +24,7 @@ pub(in crate::kv) struct Page {
     /// It differs from its row.
     is_changed: bool,
     signposts: Option<Signposts>,
-    /// By key, since it was read.
+    /// By key, since it was read, or signposts were tried.
     searches: u8,
 }
 
@@ -123,8 +123,10 @@ impl Page {
     /// The same on the way to a change. A root stays on the desk for the next ones, and is on no shelf.
     #[inline]
     pub(super) fn child_for_change(&mut self, key: &[u8]) -> Option<Cell<'_>> {
-        self.searches = self.searches.wrapping_add(1);
+        self.searches += 1;
+        // Again and again: a stream's newest node has a single child at first, and can have none then.
         if self.searches == SEARCHES_FOR_SIGNPOSTS {
+            self.searches = 0;
             self.signposts();
         }
         self.child_of(key)

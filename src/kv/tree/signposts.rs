@@ -1,4 +1,4 @@
-//! A list of the children of an inner node, in which one is found by halving. It is never stored.
+//! A list of the children of an inner node, in which one is found without reading the node. It is never stored.
 //!
 //! A signpost is a number: the first six bytes of a child's key, and where in the node that child begins. The first
 //! child's key does not count.
@@ -10,6 +10,9 @@ use std::ops::Range;
 
 /// The bits that say where a child begins.
 const PLACE: u64 = 0xffff;
+
+/// So many are a cache line.
+const STRIDE: usize = 8;
 
 fn signpost(cell: Cell<'_>) -> u64 {
     start_of(cell.key) & !PLACE | cell.start as u64
@@ -46,7 +49,7 @@ pub(super) fn mended(
 #[inline]
 pub(super) fn child_of<'a>(page: &'a [u8], signposts: &[u64], key: &[u8]) -> Option<Cell<'a>> {
     let (start, keyed) = (start_of(key) | PLACE, signposts.get(1..)?);
-    let mut passed = keyed.partition_point(|it| *it <= start);
+    let mut passed = count_up_to(keyed, start);
     let is_passed =
         |it: &u64| it | PLACE < start || cell(page, place(*it)).is_some_and(|cell| cell.key <= key);
     // Several keys begin as it does.
@@ -54,6 +57,14 @@ pub(super) fn child_of<'a>(page: &'a [u8], signposts: &[u64], key: &[u8]) -> Opt
         passed = keyed[..passed].partition_point(is_passed);
     }
     cell(page, place(signposts[passed]))
+}
+
+/// How many are no greater. Halving would wait for memory seven times in a row, this twice.
+#[inline]
+fn count_up_to(sorted: &[u64], most: u64) -> usize {
+    let (strides, _) = sorted.as_chunks::<STRIDE>();
+    let passed = STRIDE * strides.iter().filter(|stride| stride[STRIDE - 1] <= most).count();
+    passed + sorted[passed..].iter().take(STRIDE - 1).filter(|it| **it <= most).count()
 }
 
 /// The child before the one that begins there.

@@ -4,7 +4,7 @@
 use super::cells::{LEAF, cell};
 use super::search::{self, Seek, place};
 use super::{LEVELS_MAX, Tree, signposts};
-use crate::rows::{PartKey, Rows, part_beside};
+use crate::rows::{PartKey, Rows, ShortKey, part_beside};
 use std::collections::BTreeSet;
 
 /// A larger node takes longer to read than to wait for, and may not be kept until its command comes.
@@ -13,7 +13,7 @@ pub(in crate::kv) const FOLLOWED_BYTES_MAX: usize = 64 * 1024;
 /// A key, and the node that it has come to.
 pub(in crate::kv) struct Way<T> {
     row: PartKey,
-    key: Vec<u8>,
+    key: ShortKey,
     /// What its value is wanted for, if it is.
     purpose: Option<T>,
 }
@@ -23,7 +23,7 @@ impl Tree {
     pub(in crate::kv) fn way<T>(
         &mut self,
         part: &PartKey,
-        key: Vec<u8>,
+        key: ShortKey,
         purpose: Option<T>,
     ) -> Option<Way<T>> {
         if self.is_lone() {

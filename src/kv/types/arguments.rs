@@ -10,6 +10,7 @@ use crate::kv::scan::Form;
 use crate::kv::tree::{Element, Reader};
 use crate::kv::{glob, number};
 use crate::limits::VALUE_BYTES_MAX;
+use crate::rows::{ShortKey, joined};
 use bytes::Bytes;
 
 /// Bytes of the hash in front of an element.
@@ -18,15 +19,14 @@ pub(super) const HASH_BYTES: usize = HASH_BITS as usize / 8;
 const SCAN_COUNT: u64 = 10;
 
 /// The key of an element that is ordered by its hash.
-pub(super) fn hashed(ground: &dyn Ground, text: &[u8]) -> Vec<u8> {
+#[inline]
+pub(super) fn hashed(ground: &dyn Ground, text: &[u8]) -> ShortKey {
     behind_hash(ground.hash(text), text)
 }
 
-pub(super) fn behind_hash(hash: u64, text: &[u8]) -> Vec<u8> {
-    let mut key = Vec::with_capacity(HASH_BYTES + text.len());
-    key.extend_from_slice(&hash.to_be_bytes()[8 - HASH_BYTES..]);
-    key.extend_from_slice(text);
-    key
+#[inline]
+pub(super) fn behind_hash(hash: u64, text: &[u8]) -> ShortKey {
+    joined(&hash.to_be_bytes()[8 - HASH_BYTES..], text)
 }
 
 /// Whether a word is this option, in whatever case.

@@ -4,6 +4,7 @@
 use super::arguments::behind_hash;
 use super::scores::{place, score_of};
 use crate::kv::{Words, number};
+use crate::rows::ShortKey;
 
 /// A field or a member.
 #[derive(Clone, Copy)]
@@ -17,17 +18,17 @@ pub(in crate::kv) struct Named<'a> {
 
 impl Named<'_> {
     /// Its key among those that are ordered by their hashes.
-    pub(in crate::kv) fn by_hash(self, hash: u64) -> Vec<u8> {
+    pub(in crate::kv) fn by_hash(self, hash: u64) -> ShortKey {
         behind_hash(hash, self.name)
     }
 
     /// Its key in the order of scores, by the value that the other key has.
-    pub(in crate::kv) fn old_place(self, value: &[u8]) -> Vec<u8> {
+    pub(in crate::kv) fn old_place(self, value: &[u8]) -> ShortKey {
         place(self.name, score_of(value))
     }
 
     /// The same behind the command, if its words tell.
-    pub(in crate::kv) fn new_place(self) -> Option<Vec<u8>> {
+    pub(in crate::kv) fn new_place(self) -> Option<ShortKey> {
         Some(place(self.name, number::float(self.score?)?))
     }
 }

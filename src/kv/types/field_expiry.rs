@@ -7,6 +7,7 @@ use crate::kv::keys::{Fields, Ground, Keys, Run};
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
+use crate::rows::ShortKey;
 use crate::time::UnixMillis;
 use bytes::Bytes;
 use flag::{DENYOOM, FAST, READONLY, WRITE};
@@ -90,7 +91,7 @@ fn answers(
     mut each: impl FnMut(&mut Fields<'_>, &[u8]) -> Result<i64, Fault>,
 ) -> Result<Vec<Reply>, Fault> {
     let keys = names.iter().map(|name| hashed(ground, name));
-    let answer = |key: Vec<u8>| {
+    let answer = |key: ShortKey| {
         let Some(hash) = &mut hash else { return Ok(NO_FIELD) };
         if hash.get(&key)?.is_some() { each(hash, &key) } else { Ok(NO_FIELD) }
     };

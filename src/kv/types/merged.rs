@@ -123,7 +123,7 @@ fn by_hash(held: &Collection, ground: &dyn Ground) -> Result<Vec<u8>, Fault> {
         let Some((score, member)) = element.key.split_first_chunk::<SCORE_BYTES>() else {
             return true;
         };
-        all.push((hashed(ground, member), *score));
+        all.push((hashed(ground, member).into_vec(), *score));
         true
     })?;
     ground.effort().spend(Cost::Elements(2 * all.len()));

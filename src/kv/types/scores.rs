@@ -6,6 +6,7 @@ use crate::kv::answer::{DamagedRow, Fault};
 use crate::kv::keys::{Collection, Entry, Ground, Kind};
 use crate::kv::reply::Reply;
 use crate::kv::tree::Element;
+use crate::rows::{ShortKey, joined};
 use bytes::Bytes;
 
 /// Bytes of the score in front of a member.
@@ -25,11 +26,9 @@ pub(super) fn score_of(key: &[u8]) -> f64 {
     f64::from_bits(if bits >> 63 == 0 { !bits } else { bits & !(1 << 63) })
 }
 
-pub(super) fn place(member: &[u8], score: f64) -> Vec<u8> {
-    let mut key = Vec::with_capacity(SCORE_BYTES + member.len());
-    key.extend_from_slice(&order(score).to_be_bytes());
-    key.extend_from_slice(member);
-    key
+#[inline]
+pub(super) fn place(member: &[u8], score: f64) -> ShortKey {
+    joined(&order(score).to_be_bytes(), member)
 }
 
 /// A member with its score.
