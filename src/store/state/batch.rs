@@ -10,7 +10,7 @@
 use super::key::head_of;
 use super::warm::{WARMED_ROWS, warm};
 use crate::ids::{GroupId, Index};
-use crate::rows::Glance;
+use crate::rows::{COPIED_BYTES_MAX, Glance};
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -19,8 +19,6 @@ use std::sync::{Arc, OnceLock};
 const ROW_KEY_BYTES_MAX: usize = u16::MAX as usize;
 /// What a row is charged with besides its key and value, bytes: its place in a table.
 pub const ROW_OVERHEAD_BYTES: usize = 96;
-/// Values of up to so many bytes are copied, larger ones shared. The nodes of collections are below it.
-const COPIED_BYTES_MAX: usize = 4608;
 
 /// Which of a node's overlays: each apply thread has one.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]

@@ -10,10 +10,12 @@
 use super::batch::{BatchNumber, ROW_OVERHEAD_BYTES, Value, checked_length};
 use super::index::RowIndex;
 use super::places::Places;
-use super::warm::{warm, warm_nodes};
+use super::warm::{WARMED_ROWS, warm, warm_nodes};
 use bytes::Bytes;
 use foldhash::fast::RandomState;
+use smallvec::SmallVec;
 use std::hash::{BuildHasher, Hasher};
+use std::hint::black_box;
 
 /// Where a row is, for as long as it stays.
 pub(super) type RowId = u32;
@@ -44,7 +46,17 @@ pub(super) struct Row {
     hash: u32,
     key_bytes: u16,
     is_removed: bool,
-    is_used: bool,
+    usage: Usage,
+}
+
+/// How often a row was asked for since it came, or the hand came by.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+enum Usage {
+    /// It was fetched ahead, so its first use says nothing of later ones.
+    Awaited,
+    #[default]
+    Unused,
+    Used,
 }
 
 impl Row {
@@ -95,10 +107,11 @@ impl Row {
 }
 
 impl RowCache {
-    /// The row of a key, which counts as used from now on.
+    /// The row of a key, which counts as a use.
     pub(super) fn find(&mut self, key: &[u8]) -> Option<RowId> {
         let id = self.index.find(self.hash(key), |id| self.row(id).key() == key)?;
-        self.rows[id].is_used = true;
+        let usage = &mut self.rows[id].usage;
+        *usage = if *usage == Usage::Awaited { Usage::Unused } else { Usage::Used };
         self.last = id;
         Some(id)
     }
@@ -106,7 +119,7 @@ impl RowCache {
     /// The same for a key that was probably the last: most rows are read, and then written.
     #[inline]
     pub(super) fn find_again(&mut self, key: &[u8]) -> Option<RowId> {
-        let is_it = |row: &Row| row.is_used && row.key() == key;
+        let is_it = |row: &Row| row.usage == Usage::Used && row.key() == key;
         if self.rows.get(self.last).is_some_and(is_it) { Some(self.last) } else { self.find(key) }
     }
 
@@ -115,30 +128,34 @@ impl RowCache {
         self.bytes
     }
 
-    /// Brings what it has of these keys into the processor's caches. Each of the three waits has a short loop of
-    /// its own, in which the processor goes on to the next keys meanwhile.
-    pub(super) fn warm(&self, keys: impl Iterator<Item: AsRef<[u8]>>) {
-        self.warm_rows(&self.likely(keys));
+    /// The rows that have the hashes of these keys, and the keys that have none. Each of a row's three waits has a short
+    /// loop of its own, here and in what warms it, in which the processor goes on to the next keys meanwhile.
+    pub(super) fn likely<'a>(&self, keys: &'a [impl AsRef<[u8]>]) -> (Vec<RowId>, Vec<&'a [u8]>) {
+        let hashes = Vec::from_iter(keys.iter().map(|key| self.hash(key.as_ref())));
+        let (mut ids, mut missing) = (Vec::with_capacity(keys.len()), Vec::new());
+        for (hash, key) in hashes.into_iter().zip(keys) {
+            match self.index.find(hash, |_| true) {
+                Some(id) => ids.push(id),
+                None => missing.push(key.as_ref()),
+            }
+        }
+        (ids, missing)
     }
 
-    /// The same up to the end of a node of a tree.
-    pub(super) fn warm_nodes(&self, keys: impl Iterator<Item: AsRef<[u8]>>) {
-        warm_nodes(&self.buffers(&self.likely(keys)));
-    }
-
-    /// The same for rows that are known.
+    /// Brings them into the processor's caches.
     pub(super) fn warm_rows(&self, ids: &[RowId]) {
         self.buffers(ids).into_iter().for_each(warm);
     }
 
-    /// The rows that have the hashes of these keys.
-    fn likely(&self, keys: impl Iterator<Item: AsRef<[u8]>>) -> Vec<RowId> {
-        let hashes: Vec<_> = keys.map(|key| self.hash(key.as_ref())).collect();
-        hashes.into_iter().filter_map(|hash| self.index.find(hash, |_| true)).collect()
+    /// The same up to the end of a node of a tree.
+    pub(super) fn warm_nodes(&self, ids: &[RowId]) {
+        warm_nodes(&self.buffers(ids));
     }
 
     fn buffers(&self, ids: &[RowId]) -> Vec<&[u8]> {
-        ids.iter().map(|id| self.row(*id).buffer.as_slice()).collect()
+        let rows = ids.iter().map(|id| self.row(*id));
+        // Every other row lies across two cache lines, and a look-up needs both of its ends.
+        rows.inspect(|row| _ = black_box(row.key_bytes)).map(|row| &row.buffer[..]).collect()
     }
 
     #[inline]
@@ -160,6 +177,14 @@ impl RowCache {
         let id = self.rows.add(row);
         self.index.add(hash, id);
         id
+    }
+
+    /// Adds what the store has of a key that is asked for soon, unless it has a row.
+    pub(super) fn add_ahead(&mut self, key: &[u8], value: Value<'_>) {
+        if self.index.find(self.hash(key), |id| self.row(id).key() == key).is_none() {
+            let id = self.add(key, value, BatchNumber(0));
+            self.rows[id].usage = Usage::Awaited;
+        }
     }
 
     /// Gives the row of this key another value.
@@ -188,14 +213,26 @@ impl RowCache {
                 continue;
             };
             self.hand = id + 1;
+            if id.is_multiple_of(WARMED_ROWS as RowId) {
+                self.warm_going(id, written);
+            }
             let row = &mut self.rows[id];
-            if std::mem::take(&mut row.is_used) && spared < SPARED_MAX {
+            if std::mem::take(&mut row.usage) != Usage::Unused && spared < SPARED_MAX {
                 spared += 1;
             } else if row.may_go(written) {
                 self.forget(id);
                 spared = 0;
             }
         }
+    }
+
+    /// Rows that go have not been seen for long. For those that the hand comes to next, the processor waits together.
+    fn warm_going(&self, from: RowId, written: BatchNumber) {
+        let next = (from..).take(WARMED_ROWS).filter_map(|id| self.rows.get(id));
+        let going: SmallVec<[&Row; WARMED_ROWS]> =
+            next.filter(|row| row.usage == Usage::Unused && row.may_go(written)).collect();
+        going.iter().for_each(|row| warm(&row.buffer));
+        going.iter().for_each(|row| _ = black_box(self.index.find(row.hash, |_| true)));
     }
 
     /// Looks at so many places from this one on, and lets the dead rows of the batches up to `written` go. Where to go

@@ -4,7 +4,7 @@
 //! as long as another one compacts: measured, a whole core beside the one that does the work. So
 //! fjall gets one worker and a strategy that never finds anything to do ([`idle_strategy`]), which
 //! leaves it the flushing, and this thread calls the tree's compaction with the real strategy until
-//! there is nothing left to do. Between the steps it reads the guides to new tables (`guided.rs`).
+//! there is nothing left to do. Between the steps it reads the guides to the tables that it has made (`guided.rs`).
 //!
 //! When it is asked to, it looks at a few rows of each table and rewrites what is worth it
 //! (`reclaim.rs`): a small store whole, of a large one, or where room is short, a few tables at a

@@ -117,7 +117,7 @@ impl Edition {
         if from < to { (self.range)(from, to, bound) } else { Box::new(std::iter::empty()) }
     }
 
-    /// What it says below `bound` of a key that has this [hash](super::tables::hash). No table has a
+    /// What it says below `bound` of a key that has this [hash](super::key::hash). No table has a
     /// later row.
     pub(super) fn find(
         &self,

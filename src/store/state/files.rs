@@ -1,11 +1,12 @@
 //! Reads blocks of tables past the block cache.
 
 use lsm_tree::table::block::BlockType;
-use lsm_tree::table::{Block, BlockHandle};
+use lsm_tree::table::{Block, BlockHandle, DataBlock};
 use lsm_tree::{AbstractTree, CompressionType, DescriptorTable, Table, TreeId};
 use nix::fcntl::{PosixFadviseAdvice::POSIX_FADV_WILLNEED, posix_fadvise};
+use rustix::io::{Errno, ReadWriteFlags, preadv2};
 use std::fs::File;
-use std::io;
+use std::io::{self, IoSliceMut};
 use std::sync::Arc;
 
 /// The files of a tree's tables.
@@ -14,6 +15,13 @@ pub(super) struct Files {
     tree: TreeId,
     /// lsm-tree's own, so that all count against one limit, and each is closed with its table.
     open: Option<Arc<DescriptorTable>>,
+}
+
+/// Why a block was not at hand.
+pub(super) enum Unread {
+    OnDisk,
+    /// The file system cannot tell, or an ordinary read will say what is wrong.
+    Unknown,
 }
 
 impl Files {
@@ -33,6 +41,33 @@ impl Files {
         match block.header.block_type {
             found if found == kind => Ok(block),
             found => Err(lsm_tree::Error::InvalidTag(("BlockType", found.into()))),
+        }
+    }
+
+    /// A block of rows, if the kernel has it in its cache. With `RWF_NOWAIT` a read brings what is there, or else
+    /// `EAGAIN`; on Linux 5.9 and 5.10 it may bring nothing (readv(2)).
+    pub(super) fn read_at_hand(
+        &self,
+        table: &Table,
+        place: BlockHandle,
+        buffer: &mut Vec<u8>,
+    ) -> Result<DataBlock, Unread> {
+        let file = self.file(table).map_err(|_| Unread::Unknown)?;
+        buffer.resize(place.size() as usize, 0);
+        let read = preadv2(
+            &*file,
+            &mut [IoSliceMut::new(buffer)],
+            *place.offset(),
+            ReadWriteFlags::NOWAIT,
+        );
+        match read {
+            Ok(bytes) if bytes == buffer.len() => {}
+            Ok(_) | Err(Errno::AGAIN) => return Err(Unread::OnDisk),
+            Err(_) => return Err(Unread::Unknown),
+        }
+        match Block::from_reader(&mut &buffer[..], table.metadata.data_block_compression) {
+            Ok(block) if block.header.block_type == BlockType::Data => Ok(DataBlock::new(block)),
+            _ => Err(Unread::Unknown),
         }
     }
 

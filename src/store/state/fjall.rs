@@ -12,6 +12,7 @@
 //! A small batch goes through fjall's journal into a memtable. A large one is sorted already, and is
 //! written as a table at once.
 
+mod ahead;
 mod failure;
 mod view;
 
@@ -20,8 +21,10 @@ use super::compact::Compactor;
 use super::edition::Editions;
 use super::files::Files;
 use super::filter::Brake;
+use super::guide::Sought;
 use super::guided::GuidedRuns;
 use super::journal::{self, JournalCut};
+use super::key;
 use super::layers::merged;
 use super::opening::{await_flushes, check_journal, open_behind};
 use super::options::FjallOptions;
@@ -30,8 +33,8 @@ use super::packed::pack;
 use super::shredder::Shredder;
 use super::slowness::Slowness;
 use super::space::Space;
-use super::store::{OpenError, StateError, StateStats, StateStore, StateView};
-use super::tables::{self, Tables};
+use super::store::{Known, OpenError, StateError, StateStats, StateStore, StateView};
+use super::tables::Tables;
 use super::unflushed::Unflushed;
 use crate::limits;
 use crate::lock::locked;
@@ -111,7 +114,7 @@ impl FjallStore {
         let (database, rows) = open_behind(dir, options, &brake)?;
         let replayed = rows.tree.active_memtable();
         let unflushed = Unflushed::new(options.memtable_bytes.min(limits::MEMTABLE_BYTES));
-        replayed.iter().for_each(|row| unflushed.add(tables::hash(&row.key.user_key)));
+        replayed.iter().for_each(|row| unflushed.add(key::hash(&row.key.user_key)));
         let visible = database.supervisor.snapshot_tracker.get_ref();
         let io = |source| OpenError::Io { dir: dir.to_path_buf(), source };
         let shredder = Shredder::start(options.open_tables_max / OPEN_TABLES_PER_KEPT, SHORT_BYTES);
@@ -242,7 +245,7 @@ impl FjallStore {
     /// tombstones would hide nothing, and every range would have to pass them until they reach the last level.
     fn is_needed(&self, (key, value): &(&[u8], Option<Cow<'_, [u8]>>)) -> bool {
         value.is_some() || {
-            let hash = tables::hash(key);
+            let hash = key::hash(key);
             self.unflushed.may_have(hash) || self.editions.newest().runs.may_have(key, hash)
         }
     }
@@ -252,7 +255,7 @@ impl FjallStore {
         let mut out = OwnedWriteBatch::with_capacity(self.database.clone(), rows)
             .durability(Some(PersistMode::Buffer));
         for (key, value) in self.stored(batches).filter(|row| self.is_needed(row)) {
-            self.unflushed.add(tables::hash(key));
+            self.unflushed.add(key::hash(key));
             match value {
                 Some(value) => out.insert(&self.rows, key, value.as_ref()),
                 None => out.remove(&self.rows, key),
@@ -310,7 +313,14 @@ impl FjallStore {
         if let Some((tables, _)) = tree.flush_to_tables(rows)? {
             tree.register_tables(&tables, None, None, &[], self.editions.bound())?;
         }
-        self.editions.renew()
+        self.renew_with_table()
+    }
+
+    /// Level 0 has a new table, which every look-up passes. The thread that reads guides may compact for minutes.
+    fn renew_with_table(&self) -> lsm_tree::Result<()> {
+        self.editions.renew()?;
+        self.editions.newest().runs.read_guide();
+        Ok(())
     }
 
     /// Hands the active memtable over to be flushed; false if too many wait for that already.
@@ -333,7 +343,7 @@ impl FjallStore {
 
 impl StateStore for FjallStore {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
-        let (hash, begun) = (tables::hash(key), Instant::now());
+        let (hash, begun) = (key::hash(key), Instant::now());
         // The filter first: it forgets a memtable after the edition with its table has come.
         let row = match self.unflushed.may_have(hash) {
             true => self.editions.newest().find(key, hash, SeqNo::MAX),
@@ -347,8 +357,15 @@ impl StateStore for FjallStore {
         self.slowness.is_high()
     }
 
-    fn announce(&self, key: &[u8]) {
-        self.editions.newest().runs.announce(key, tables::hash(key));
+    fn foresee(&self, keys: &[&[u8]], known: Known<'_>) {
+        let mut sought = Vec::from_iter(keys.iter().map(|key| Sought::new(key)));
+        // Many ways lead to one leaf.
+        sought.sort_unstable_by_key(|it| it.hash);
+        sought.dedup_by_key(|it| it.hash);
+        // The filter first, as in `get`. It errs now and then, and a wait for the disk costs more than many blocks in vain.
+        sought.iter_mut().for_each(|it| it.is_in_doubt = self.unflushed.may_have(it.hash));
+        sought.retain(|it| !it.is_in_doubt || self.slowness.is_high());
+        ahead::fetch(&self.editions.newest().runs, sought, &self.slowness, known);
     }
 
     fn range(
@@ -387,7 +404,7 @@ impl StateStore for FjallStore {
 
     fn maintain(&self) -> Result<(), StateError> {
         if self.unflushed.has_sealed() && self.rows.sealed_memtable_count() == 0 {
-            self.editions.renew().map_err(fatal)?;
+            self.renew_with_table().map_err(fatal)?;
             self.unflushed.flushed();
             self.compactor.wake();
         }

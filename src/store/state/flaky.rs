@@ -2,7 +2,7 @@
 
 use super::batch::Batch;
 use super::model::ModelStore;
-use super::store::{StateError, StateStats, StateStore, StateView};
+use super::store::{Known, StateError, StateStats, StateStore, StateView};
 use bytes::Bytes;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
@@ -44,8 +44,8 @@ impl StateStore for Flaky {
         self.store.waits_for_disk()
     }
 
-    fn announce(&self, _: &[u8]) {
-        self.asked.lock().unwrap().push('a');
+    fn foresee(&self, keys: &[&[u8]], _: Known<'_>) {
+        self.asked.lock().unwrap().push_str(&"a".repeat(keys.len()));
     }
 
     fn range(
@@ -92,8 +92,8 @@ impl StateView for Unchanging {
         self.0.waits_for_disk()
     }
 
-    fn announce(&self, key: &[u8]) {
-        self.0.announce(key);
+    fn announce(&self, _: &[u8]) {
+        self.0.asked.lock().unwrap().push('a');
     }
 
     fn range(

@@ -7,11 +7,13 @@
 
 use super::bloom::Bloom;
 use super::files::Files;
-use super::key::{Head, head_of};
+use super::key::{Head, hash, head_of, is_before};
 use lsm_tree::table::block::BlockType;
 use lsm_tree::table::block::decoder::ParsedItem;
 use lsm_tree::table::{BlockHandle, BlockOffset, DataBlock, IndexBlock};
 use lsm_tree::{CompressionType, InternalValue, SeqNo, Table};
+use std::hint::{black_box, select_unpredictable};
+use std::ops::Range;
 
 /// See the module's first lines.
 pub(super) struct Guide {
@@ -23,6 +25,22 @@ pub(super) struct Guide {
     ends: Vec<Head>,
     /// Where each block begins in the file, and where the last one ends.
     starts: Vec<u32>,
+}
+
+/// A key that is looked for together with others.
+#[derive(Clone, Copy)]
+pub(super) struct Sought<'a> {
+    pub(super) key: &'a [u8],
+    pub(super) head: Head,
+    pub(super) hash: u64,
+    /// It may be in a memtable, or has passed a table that could not be asked.
+    pub(super) is_in_doubt: bool,
+}
+
+impl<'a> Sought<'a> {
+    pub(super) fn new(key: &'a [u8]) -> Self {
+        Self { key, head: head_of(key), hash: hash(key), is_in_doubt: false }
+    }
 }
 
 impl Guide {
@@ -38,7 +56,7 @@ impl Guide {
         let index = |place| read_index(table, files, place);
         let filter = |place| {
             let block = files.read(table, place, BlockType::Filter, CompressionType::None)?;
-            Bloom::of(block).ok_or(lsm_tree::Error::InvalidHeader("BloomFilter"))
+            Bloom::of(block.data).ok_or(lsm_tree::Error::InvalidHeader("BloomFilter"))
         };
         let (filter_ends, places) = match regions.filter_tli {
             Some(parts) => index(parts)?.into_iter().unzip(),
@@ -64,7 +82,7 @@ impl Guide {
         Ok(Self { filters, filter_ends, ends, starts })
     }
 
-    /// What the table says of a key that has this [hash](super::tables::hash).
+    /// What the table says of a key that has this [hash](super::key::hash).
     pub(super) fn find(
         &self,
         table: &Table,
@@ -73,7 +91,7 @@ impl Guide {
         hash: u64,
     ) -> lsm_tree::Result<Option<InternalValue>> {
         let head = head_of(key);
-        let Some(at) = self.block(&head, hash)? else { return Ok(None) };
+        let Some(at) = self.block(&head, hash) else { return Ok(None) };
         if self.ends.get(at + 1) != Some(&head) {
             let packing = table.metadata.data_block_compression;
             let block = files.read(table, self.place(at), BlockType::Data, packing)?;
@@ -103,28 +121,52 @@ impl Guide {
 
     /// Where the row of this key probably is, if the table has one.
     pub(super) fn guess(&self, key: &[u8], hash: u64) -> Option<BlockHandle> {
-        self.block(&head_of(key), hash).ok()?.map(|at| self.place(at))
+        self.block(&head_of(key), hash).map(|at| self.place(at))
     }
 
     /// False if the table has none.
     pub(super) fn may_have(&self, key: &[u8], hash: u64) -> bool {
-        !matches!(self.block(&head_of(key), hash), Ok(None))
+        self.block(&head_of(key), hash).is_some()
     }
 
     /// The first block that may have a key with this head and hash.
-    fn block(&self, head: &Head, hash: u64) -> lsm_tree::Result<Option<usize>> {
-        let part = self.filter_ends.partition_point(|end| end < head);
-        let filter = self.filters.get(part).filter(|_| self.filter_ends.get(part) != Some(head));
-        if !filter.map_or(Ok(true), |filter| filter.may_have(hash))? {
-            return Ok(None);
+    fn block(&self, head: &Head, hash: u64) -> Option<usize> {
+        if self.filter(head).is_some_and(|filter| !filter.may_have(hash)) {
+            return None;
         }
-        Ok(Some(self.ends.partition_point(|end| end < head)).filter(|at| *at < self.ends.len()))
+        Some(self.ends.partition_point(|end| end < head)).filter(|at| *at < self.ends.len())
+    }
+
+    /// The one that has all keys with this head, if one has.
+    pub(super) fn filter(&self, head: &Head) -> Option<&Bloom> {
+        let part = self.filter_ends.partition_point(|end| is_before(end, head));
+        self.filters.get(part).filter(|_| self.filter_ends.get(part) != Some(head))
     }
 
     fn place(&self, block: usize) -> BlockHandle {
         let (start, end) = (self.starts[block], self.starts[block + 1]);
         BlockHandle::new(BlockOffset(start.into()), end - start)
     }
+}
+
+/// For each head the first block of its table that may have it. All are halved in step, and wait for memory together.
+pub(super) fn blocks<'a>(
+    asked: impl Iterator<Item = (&'a Guide, Head)>,
+) -> impl Iterator<Item = Option<BlockHandle>> {
+    let mut asked = Vec::from_iter(asked.map(|(guide, head)| (guide, head, 0..guide.ends.len())));
+    while asked.iter().any(|(.., left)| !left.is_empty()) {
+        for (guide, _, left) in &asked {
+            black_box(guide.ends.get(left.start.midpoint(left.end)).map(|end| end[0]));
+        }
+        for (guide, head, left) in asked.iter_mut().filter(|(.., left)| !Range::is_empty(left)) {
+            let middle = left.start.midpoint(left.end);
+            let is_behind = is_before(&guide.ends[middle], head);
+            *left = select_unpredictable(is_behind, middle + 1..left.end, left.start..middle);
+        }
+    }
+    asked
+        .into_iter()
+        .map(|(guide, _, left)| (left.end < guide.ends.len()).then(|| guide.place(left.end)))
 }
 
 /// The blocks that a block of an index names: the head of the last key of each, and its place.
@@ -147,7 +189,6 @@ fn read_index(
 mod tests {
     use super::*;
     use crate::chance::Chance;
-    use crate::store::state::tables::hash;
     use lsm_tree::config::PartitioningPolicy;
     use lsm_tree::{AbstractTree, Config, SequenceNumberCounter, ValueType};
     use std::collections::BTreeSet;

@@ -1,9 +1,12 @@
 //! The tables of an edition, each with its [`Guide`] as far as there is room: first the upper ones, which every
-//! look-up passes. Guides are read in the background; until then a table is read by way of the block cache.
+//! look-up passes. Until its guide is read, a table is read by way of the block cache.
 
+use super::bloom::sift;
 use super::files::Files;
-use super::guide::Guide;
+use super::guide::{Guide, Sought, blocks};
+use super::key::{Head, head_of, is_before};
 use super::shadow::Sorted;
+use lsm_tree::table::BlockHandle;
 use lsm_tree::{InternalValue, SeqNo, Table};
 use std::borrow::Borrow;
 use std::collections::BTreeMap;
@@ -17,8 +20,18 @@ pub(super) struct GuidedRuns {
     bytes_max: u64,
 }
 
+/// What guides tell of many keys.
+pub(super) struct Whereabouts<'a> {
+    /// No table has anything of these.
+    pub(super) nowhere: Vec<&'a [u8]>,
+    /// With the first block that may have it.
+    pub(super) in_blocks: Vec<(Sought<'a>, &'a Table, BlockHandle)>,
+}
+
 struct Guided {
     table: Table,
+    /// Of its first key and of its last.
+    heads: [Head; 2],
     /// The room for its guide, which editions share. `None` in there: it could not be read.
     room: Option<Arc<OnceLock<Option<Guide>>>>,
 }
@@ -49,10 +62,16 @@ impl GuidedRuns {
         let mut guided = |table: Table| {
             bytes += Guide::bytes(&table);
             let room = || known.get(&table.id()).map_or_else(Arc::default, |room| Arc::clone(room));
-            Guided { room: (bytes <= self.bytes_max).then(room), table }
+            let keys = &table.metadata.key_range;
+            let heads = [keys.min(), keys.max()].map(|key| head_of(key));
+            Guided { room: (bytes <= self.bytes_max).then(room), heads, table }
         };
         let runs = runs.map(|run| run.into_iter().map(&mut guided).collect()).collect();
         Self { runs, files: self.files.clone(), bytes_max: self.bytes_max }
+    }
+
+    pub(super) fn files(&self) -> &Files {
+        &self.files
     }
 
     pub(super) fn tables(&self) -> impl Iterator<Item = &Table> {
@@ -78,13 +97,47 @@ impl GuidedRuns {
         true
     }
 
-    /// What the first table that has a key with this [hash](super::tables::hash) says of it.
+    /// What the first table that has a key with this [hash](super::key::hash) says of it.
     pub(super) fn find(&self, key: &[u8], hash: u64) -> lsm_tree::Result<Option<InternalValue>> {
         let said = covering(&self.runs, key).map(|one| match one.guide() {
             Some(guide) => guide.find(&one.table, &self.files, key, hash),
             None => one.table.get(key, SeqNo::MAX, hash),
         });
         said.filter_map(Result::transpose).next().transpose()
+    }
+
+    /// Takes all keys through one run after the other. Reads nothing from the disk, and leaves out what it cannot tell.
+    pub(super) fn locate<'a>(&'a self, sought: Vec<Sought<'a>>) -> Whereabouts<'a> {
+        let mut left = Vec::from_iter(sought.into_iter().map(Some));
+        let (mut asked, mut met) = (Vec::with_capacity(left.len()), Vec::new());
+        for run in &self.runs {
+            for (place, sought) in left.iter_mut().enumerate() {
+                let Some(Sought { head, hash, is_in_doubt, .. }) = sought else { continue };
+                let at = run.partition_point(|one| is_before(&one.heads[1], head));
+                let Some(one) = run.get(at).filter(|one| !is_before(head, &one.heads[0])) else {
+                    continue;
+                };
+                // Keys with this head may go on in the next table.
+                *is_in_doubt |= !is_before(head, &one.heads[1]);
+                match one.guide().and_then(|guide| Some((guide, guide.filter(head)?))) {
+                    Some((guide, filter)) => {
+                        asked.push((filter.ask(*hash), (place, &one.table, guide)))
+                    }
+                    None => *is_in_doubt = true,
+                }
+            }
+            sift(&mut asked);
+            for (_, (place, table, guide)) in asked.drain(..) {
+                met.extend(left[place].take().map(|sought| (sought, table, guide)));
+            }
+        }
+        let places = blocks(met.iter().map(|(sought, _, guide)| (*guide, sought.head)));
+        let in_blocks = met
+            .iter()
+            .zip(places)
+            .filter_map(|((sought, table, _), place)| Some((*sought, *table, place?)));
+        let nowhere = left.iter().flatten().filter(|it| !it.is_in_doubt).map(|it| it.key);
+        Whereabouts { nowhere: nowhere.collect(), in_blocks: in_blocks.collect() }
     }
 
     /// False if no table has anything of this key. Reads nothing from the disk.

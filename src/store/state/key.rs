@@ -4,6 +4,8 @@
 //! of the processor's cache. The first 32 bytes of a key reach past group, bucket, epoch and hash or
 //! node, and nearly always decide. Must hold: the order is that of the bytes.
 
+use lsm_tree::table::filter::standard_bloom::Builder;
+
 const WORDS: usize = 4;
 const WORD_BYTES: usize = size_of::<u64>();
 
@@ -35,6 +37,19 @@ pub(super) fn head_of(bytes: &[u8]) -> Head {
     })
 }
 
+/// As `<`, without a branch.
+#[inline]
+pub(super) fn is_before(one: &Head, other: &Head) -> bool {
+    let half = |head: &Head, at: usize| u128::from(head[at]) << 64 | u128::from(head[at + 1]);
+    let (first, other_first) = (half(one, 0), half(other, 0));
+    (first < other_first) | (first == other_first) & (half(one, 2) < half(other, 2))
+}
+
+/// By which the filters of tables know a key.
+pub(super) fn hash(key: &[u8]) -> u64 {
+    Builder::get_hash(key)
+}
+
 impl From<&[u8]> for RowKey {
     fn from(bytes: &[u8]) -> Self {
         bytes.to_vec().into()
@@ -61,6 +76,7 @@ mod tests {
             let [one, other] = ends.map(|end| [start.clone(), end].concat());
             let (key, other_key) = (RowKey::from(&one[..]), RowKey::from(other.clone()));
             prop_assert_eq!(key.cmp(&other_key), one.cmp(&other));
+            prop_assert_eq!(is_before(&key.head, &other_key.head), key.head < other_key.head);
             prop_assert_eq!(key == other_key, one == other);
         }
     }

@@ -6,8 +6,9 @@
 
 use super::batch::Batch;
 use super::layers::merged;
-use super::store::{Forgotten, StateError, StateStats, StateStore, StateView};
+use super::store::{Forgotten, Known, StateError, StateStats, StateStore, StateView};
 use crate::lock::locked;
+use crate::rows::COPIED_BYTES_MAX;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -119,6 +120,16 @@ impl StateStore for ModelStore {
 
     fn waits_for_disk(&self) -> bool {
         self.is_slow
+    }
+
+    fn foresee(&self, keys: &[&[u8]], known: Known<'_>) {
+        let disk = self.disk();
+        for key in keys {
+            let value = disk.rows.get(*key).map(AsRef::as_ref);
+            if value.is_none_or(|value| !self.is_slow && value.len() <= COPIED_BYTES_MAX) {
+                known(key, value);
+            }
+        }
     }
 
     fn range(

@@ -318,6 +318,23 @@ impl Overlay {
             .shrink(most + self.borrowed_bytes - shelf.bytes(), self.last_written());
     }
 
+    /// Takes into the cache what the store has at hand of these rows, and warms those that were there.
+    fn fetch(&self, keys: &[impl AsRef<[u8]>], warm: fn(&RowCache, &[RowId])) {
+        let mut cache = self.cache.borrow_mut();
+        let (ids, mut missing) = cache.likely(keys);
+        missing.retain(|key| is_key(key));
+        if missing.is_empty() {
+            return warm(&cache, &ids);
+        }
+        self.store.foresee(&missing, &mut |key, value| {
+            self.hits.set(0);
+            cache.add_ahead(key, value.map_or(Value::Removed, Value::Small));
+        });
+        warm(&cache, &ids);
+        drop(cache);
+        self.shrink();
+    }
+
     fn set(&mut self, key: &[u8], value: Value<'_>) {
         self.shelf.get_mut().remove(key);
         let (cache, batch) = (self.cache.get_mut(), BatchNumber(self.last_frozen.0 + 1));
@@ -408,16 +425,16 @@ impl Rows for Overlay {
     }
 
     fn foresee(&self, keys: impl Iterator<Item: AsRef<[u8]>>) {
-        if self.waits_for_disk() {
-            keys.filter(|key| !self.is_at_hand(key.as_ref()))
-                .for_each(|key| self.store.announce(key.as_ref()));
-        } else {
-            self.cache.borrow().warm(keys);
-        }
+        self.fetch(&Vec::from_iter(keys), RowCache::warm_rows);
     }
 
     fn warm_nodes<'a>(&self, keys: impl Iterator<Item = &'a PartKey>) {
-        self.cache.borrow().warm_nodes(keys);
+        self.fetch(&Vec::from_iter(keys), RowCache::warm_nodes);
+    }
+
+    fn foresee_writes(&self, keys: impl Iterator<Item = PartKey>) {
+        let cache = self.cache.borrow();
+        cache.warm_rows(&cache.likely(&Vec::from_iter(keys)).0);
     }
 
     fn waits_for_disk(&self) -> bool {

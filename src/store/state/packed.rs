@@ -59,12 +59,16 @@ fn packed(value: &[u8]) -> Option<Vec<u8>> {
     Some(packed)
 }
 
+pub(super) fn is_packed(key: &[u8], stored: &[u8]) -> bool {
+    stored.first() == Some(&PACKED) && is_data(key)
+}
+
 /// The row's value as it was given; `None` if it stands there as it is.
 ///
 /// # Errors
 /// When it cannot be what was packed.
 pub(super) fn unpack(key: &[u8], stored: &[u8]) -> Result<Option<Bytes>, StateError> {
-    if stored.first() != Some(&PACKED) || !is_data(key) {
+    if !is_packed(key, stored) {
         return Ok(None);
     }
     let damaged = || StateError::Fatal("a packed row is damaged".to_owned());

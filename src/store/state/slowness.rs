@@ -1,5 +1,5 @@
 //! Notices when rows come from the disk, and not from the kernel's cache. A disk serves many reads at once much sooner
-//! than one after the other, so those to come are then announced. That costs nearly as much as a quick look-up.
+//! than one after the other, so more work then goes into finding out which come next.
 
 use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
@@ -21,7 +21,12 @@ pub(super) struct Slowness(AtomicU32);
 impl Slowness {
     /// A look-up has taken so long.
     pub(super) fn count(&self, took: Duration) {
-        let debt = match (self.0.load(Relaxed), took >= SLOW) {
+        self.note(took >= SLOW);
+    }
+
+    /// One has needed the disk, or not.
+    pub(super) fn note(&self, is_slow: bool) {
+        let debt = match (self.0.load(Relaxed), is_slow) {
             (debt @ ..DEBT_MIN, true) if debt + QUICK_PER_SLOW >= DEBT_MIN => DEBT_MAX,
             (debt, true) => DEBT_MAX.min(debt + QUICK_PER_SLOW),
             (0, false) => return,

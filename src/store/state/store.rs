@@ -72,7 +72,7 @@ pub trait StateView: Send {
         false
     }
 
-    /// As [`StateStore::announce`].
+    /// This key will be asked for soon. Does not wait for its row.
     fn announce(&self, _key: &[u8]) {}
 
     /// Calls `each` with the rows of `from..to` in order until it answers `false`.
@@ -87,6 +87,9 @@ pub trait StateView: Send {
     ) -> Result<(), StateError>;
 }
 
+/// Hears a key, and its value if it has one.
+pub type Known<'a> = &'a mut dyn FnMut(&[u8], Option<&[u8]>);
+
 /// All rows of a node. Reads may come from any thread; everything else is for the state thread.
 pub trait StateStore: Send + Sync + 'static {
     /// The value of `key`, if it has one.
@@ -95,13 +98,14 @@ pub trait StateStore: Send + Sync + 'static {
     /// When the store cannot be read.
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError>;
 
-    /// Whether its reads wait for the disk, so that it pays to [announce](StateStore::announce) them.
+    /// Whether its reads wait for the disk, so that it pays to find out which come next.
     fn waits_for_disk(&self) -> bool {
         false
     }
 
-    /// This key will be asked for soon. Does not wait for its row.
-    fn announce(&self, _key: &[u8]) {}
+    /// These keys will be asked for soon. Of any of them it may tell at once what [`StateStore::get`] would, if
+    /// that is small. Does not wait for the disk.
+    fn foresee(&self, _keys: &[&[u8]], _known: Known<'_>) {}
 
     /// Calls `each` with the rows of `from..to` in order until it answers `false`.
     ///

@@ -18,13 +18,13 @@
 use super::edition::Editions;
 use super::filter::with_shadow;
 use super::guided::covering;
+use super::key::hash;
 use super::options::{FjallOptions, LEVEL0_TABLES};
 use super::shadow::{Shadow, Sorted};
 use super::store::Forgotten;
 use crate::limits::{self, TABLE_BYTES};
 use ::fjall::{AbstractTree, Keyspace, compaction::Leveled};
 use lsm_tree::compaction::{CompactionStrategy, MoveDown, PullDown};
-use lsm_tree::table::filter::standard_bloom::Builder;
 use lsm_tree::{InternalValue, SeqNo, Table, TableId, UserKey};
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -82,11 +82,6 @@ impl Survey {
     pub(super) fn all(&self) -> Share {
         self.last.iter().map(|(_, share)| *share).chain([self.upper]).sum()
     }
-}
-
-/// By which the filters of tables know a key.
-pub(super) fn hash(key: &[u8]) -> u64 {
-    Builder::get_hash(key)
 }
 
 /// Whether one of these has the key, whatever it says of it.

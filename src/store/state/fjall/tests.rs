@@ -2,9 +2,12 @@
 
 use super::*;
 use crate::chance::Chance;
-use crate::ids::{GroupId, Index};
+use crate::ids::{Bucket, Epoch, GroupId, Index};
+use crate::rows::{RowGeneration, bucket_prefix};
 use crate::store::state::{compact, conformance, partitions};
+use rustix::io::{Errno, ReadWriteFlags, preadv2};
 use std::collections::BTreeMap;
+use std::io::IoSliceMut;
 
 const KEYS: u64 = 1_500;
 /// Rows of a batch that goes into a memtable, and of one that becomes a table.
@@ -46,6 +49,59 @@ fn check(view: &dyn StateView, model: &Model) {
     for key in (0..=KEYS).map(u64::to_be_bytes) {
         assert_eq!(view.get(&key).expect("reads").as_ref(), model.get(&key[..]), "{key:?}");
     }
+}
+
+/// How many values, and how many missing rows, the store tells of these keys; all as in the model.
+fn foreseen(store: &FjallStore, keys: impl Iterator<Item = Vec<u8>>, model: &Model) -> [usize; 2] {
+    let mut told = [0; 2];
+    for some in Vec::from_iter(keys).chunks(64) {
+        store.foresee(&Vec::from_iter(some.iter().map(Vec::as_slice)), &mut |key, value| {
+            assert_eq!(value, model.get(key).map(AsRef::as_ref), "{key:?}");
+            told[usize::from(value.is_none())] += 1;
+        });
+    }
+    told
+}
+
+#[test]
+fn what_is_told_ahead_is_what_a_look_up_finds() {
+    // Half of them share their first 32 bytes with hundreds of others, across blocks and tables.
+    let key = |number: u64| {
+        let mut key =
+            bucket_prefix(GroupId(1), RowGeneration(1), Bucket(number as u16 % 8), Epoch(1));
+        key.resize(key.len() + number as usize % 2 * 20, 0);
+        [&key[..], &number.to_be_bytes()].concat()
+    };
+    // Not where temporary files are: tmpfs cannot tell whether a read would wait.
+    let dir = tempfile::tempdir_in(std::env::current_exe().unwrap().parent().unwrap()).unwrap();
+    let options =
+        FjallOptions { memtable_bytes: 128 << 10, table_bytes: 32 << 10, ..Default::default() };
+    let (store, mut model) = (FjallStore::open(dir.path(), &options).expect("opens"), Model::new());
+    let (mut chance, mut told) = (Chance::seeded(7), Vec::new());
+    for round in 1..=40 {
+        let mut batch = Batch::new();
+        for _ in 0..if round % 3 == 0 { FEW } else { MANY } {
+            let (key, noise) = (key(chance.below(KEYS)), chance.next().to_be_bytes());
+            // Some are packed, and some look so.
+            let value = Bytes::from(noise.repeat(if chance.below(20) == 0 { 550 } else { 16 }));
+            if chance.below(4) == 0 {
+                model.remove(&key);
+                batch.delete(key);
+            } else {
+                model.insert(key.clone(), value.clone());
+                batch.put(key, value);
+            }
+        }
+        batch.set_applied(GroupId(1), Index(round));
+        store.write(&[Arc::new(batch)]).expect("writes");
+        store.maintain().expect("healthy");
+        told.push(foreseen(&store, (0..2 * KEYS).map(key), &model));
+    }
+    assert!(told.iter().any(|[_, missing]| *missing > 500), "{told:?}");
+    let file = std::fs::File::open(dir.path().join("version")).unwrap();
+    let read = preadv2(file, &mut [IoSliceMut::new(&mut [0])], 0, ReadWriteFlags::NOWAIT);
+    let can_tell = matches!(read, Ok(_) | Err(Errno::AGAIN));
+    assert_eq!(told.iter().any(|[values, _]| *values > 400), can_tell, "{told:?}");
 }
 
 #[test]
@@ -135,7 +191,9 @@ fn the_same_is_read_with_room_for_all_guides_for_some_or_for_none() {
             while runs.read_guide() {}
             all &= runs.guides() == runs.tables().count();
             any |= runs.guides() > 0;
-            model.keys().for_each(|key| store.announce(key));
+            let view = store.view();
+            model.keys().for_each(|key| view.announce(key));
+            foreseen(&store, (0..=KEYS).map(|key| key.to_be_bytes().into()), model);
             check(store.view().as_ref(), model);
         }
         assert_eq!((all, any), all_and_any, "tables with guides in {cache_bytes} bytes");

@@ -2,10 +2,10 @@
 
 use super::failure::fatal;
 use crate::store::state::edition::Edition;
+use crate::store::state::key;
 use crate::store::state::packed::unpack;
 use crate::store::state::slowness::Slowness;
 use crate::store::state::store::{StateError, StateView};
-use crate::store::state::tables;
 use bytes::Bytes;
 use lsm_tree::{InternalValue, SeqNo};
 use std::sync::Arc;
@@ -28,7 +28,7 @@ impl FjallView {
 impl StateView for FjallView {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, StateError> {
         let begun = Instant::now();
-        let row = self.edition.find(key, tables::hash(key), self.bound);
+        let row = self.edition.find(key, key::hash(key), self.bound);
         self.slowness.count(begun.elapsed());
         given(key, row.map_err(fatal)?)
     }
@@ -38,7 +38,7 @@ impl StateView for FjallView {
     }
 
     fn announce(&self, key: &[u8]) {
-        self.edition.runs.announce(key, tables::hash(key));
+        self.edition.runs.announce(key, key::hash(key));
     }
 
     fn range(

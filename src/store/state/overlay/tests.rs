@@ -34,6 +34,7 @@ enum Op {
     Hear,
     /// Whatever may leave the cache seems dead.
     Sweep,
+    Foresee(Vec<u8>),
     Get(u8),
     Range(u8, u8, u8),
 }
@@ -54,6 +55,7 @@ fn op() -> impl Strategy<Value = Op> {
         2 => Just(Op::Write),
         2 => Just(Op::Hear),
         1 => Just(Op::Sweep),
+        2 => prop::collection::vec(0..40u8, 0..20).prop_map(Op::Foresee),
         3 => (0..40u8).prop_map(Op::Get),
         3 => (0..40u8, 0..45u8, 1..40u8).prop_map(|(from, to, most)| Op::Range(from, to, most)),
     ]
@@ -112,6 +114,7 @@ proptest! {
                     overlay.have_died(u64::MAX);
                     overlay.tidy(|_| true);
                 }
+                Op::Foresee(keys) => overlay.foresee(keys.into_iter().map(row)),
                 Op::Get(key) => {
                     let got = overlay.get(&row(key)).map(|value| value.to_vec());
                     prop_assert_eq!(got.as_ref(), model.get(&row(key)));
@@ -244,6 +247,19 @@ fn rows_that_were_taken_back_are_read_anew_and_others_stay() {
     assert_eq!([b"a", b"b"].map(|key| overlay.get(key)), [None, None]);
     overlay.take_back(b"a");
     assert_eq!([b"a", b"b"].map(|key| overlay.is_at_hand(key)), [false, true]);
+}
+
+#[test]
+fn rows_that_are_foreseen_and_read_once_are_at_hand_and_push_out_none_that_is_in_use() {
+    let overlay = filled(&Arc::new(OverlayRoom::new(usize::MAX, 100 * 1024)), 5_000);
+    let hot = Vec::from_iter((0..50).map(usize::to_le_bytes));
+    for first in (hot.len()..4_000).step_by(10) {
+        let cold = Vec::from_iter((first..first + 10).map(usize::to_le_bytes));
+        overlay.foresee(cold.iter());
+        assert!(cold.iter().all(|key| overlay.is_at_hand(key)));
+        assert!(first < 1_000 || hot.iter().all(|key| overlay.is_at_hand(key)), "at {first}");
+        hot.iter().for_each(|key| _ = overlay.get(key));
+    }
 }
 
 #[test]
