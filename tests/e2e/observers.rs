@@ -191,7 +191,8 @@ fn a_voter_that_is_to_observe_votes_until_it_is_replaced() {
 fn has_given_back(log: &Path, bytes: usize) -> bool {
     let log = std::fs::read_to_string(log).expect("a log");
     let Some((_, since)) = log.split_once("it is destroyed") else { return false };
-    let rounds = since.lines().filter(|line| line.contains("state store: space was given back"));
+    let rounds =
+        since.lines().filter(|line| line.contains("state store: looked for space to give back"));
     rounds
         .filter_map(|line| line.split_once("after=")?.1.trim().parse().ok())
         .any(|left: usize| left < bytes)

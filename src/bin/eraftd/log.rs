@@ -92,8 +92,10 @@ impl log::Log for StoreErrors {
     }
 
     fn log(&self, record: &log::Record<'_>) {
-        if self.enabled(record.metadata()) {
-            tracing::error!("the state store: {}", record.args());
+        let told = self.enabled(record.metadata()).then(|| record.args().to_string());
+        // The thread that compacts is ours and gets that error itself. Mostly it is a stop, and no fault.
+        if let Some(told) = told.filter(|told| !told.starts_with("Compaction failed: ")) {
+            tracing::error!("the state store: {told}");
         }
     }
 

@@ -285,7 +285,7 @@ impl Worker<'_> {
             let in_need = room < SHORT_BYTES;
             if !round.step(&self.tables, self.whole_bytes_max, room, in_need)? {
                 let (before, after) = (round.bytes, self.tables.bytes());
-                tracing::info!(before, after, "state store: space was given back");
+                tracing::info!(before, after, "state store: looked for space to give back");
                 self.round = None;
                 self.shared.rounds.fetch_add(1, Ordering::Release);
             }
