@@ -7,6 +7,7 @@ mod publishing;
 mod reads;
 mod reports;
 mod storing;
+mod throttle;
 mod waits;
 
 use super::command::{ApplyCommand, ApplySink, Birth, Failure, OnView, Reply, Source};
@@ -30,8 +31,9 @@ use bytes::Bytes;
 use publishing::Untold;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
+use throttle::Throttle;
 
-/// Between two tries of what the state thread had no room for, milliseconds.
+/// Between two tries of what the state thread had no room for, or the throttle held back, milliseconds.
 const PUMP_MILLIS: u64 = 5;
 /// Rows wait this long for others, milliseconds, before they are written to the store: they are in the
 /// log already, and rows written again meanwhile are written once.
@@ -60,6 +62,7 @@ pub struct Applier<S> {
     sink: S,
     /// Work that waits for room in the overlay.
     backlog: VecDeque<ApplyCommand>,
+    throttle: Throttle,
     /// What needs a freeze of its own before it can go to the state thread.
     after_freeze: Vec<AfterFreeze>,
     /// Lives of rows captured when a persist was asked for, published when it is done.
@@ -149,6 +152,7 @@ impl<S: ApplySink> Applier<S> {
             live,
             sink,
             backlog: VecDeque::new(),
+            throttle: Throttle::default(),
             after_freeze: Vec::new(),
             lives: VecDeque::new(),
             last_token: 0,
@@ -203,7 +207,7 @@ impl<S: ApplySink> Applier<S> {
         let looks = self.groups.values().filter_map(|hosted| hosted.waiting.next_look());
         let look = looks.min().map(|at| at.0.saturating_sub(now.0).max(1));
         // The room may be taken by another apply thread, of whose work this one never hears.
-        let pump = self.sink.keeps_any().then_some(PUMP_MILLIS);
+        let pump = (self.sink.keeps_any() || self.throttle.is_shut()).then_some(PUMP_MILLIS);
         [freeze, look, pump, self.overlay.is_untidy().then_some(1)].into_iter().flatten().min()
     }
 
@@ -213,12 +217,14 @@ impl<S: ApplySink> Applier<S> {
     }
 
     /// Hands over what is worth a batch of its own. `false` if there is no room for more rows until the
-    /// state thread has written some; it then says so, since something is on its way to it.
+    /// state thread has written some, which it then says; or none yet by the throttle.
     fn make_room(&mut self, now: MonoMillis) -> bool {
         if self.overlay.has_much() || self.holds {
             self.freeze_if_due(now);
         }
-        !self.overlay.is_full() && !self.holds
+        self.throttle.admits(self.overlay.made_bytes(), self.overlay.rate(), now)
+            && !self.overlay.is_full()
+            && !self.holds
     }
 
     /// Writes what is left; the caller then stops the state thread, which syncs.

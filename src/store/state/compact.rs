@@ -70,6 +70,8 @@ struct Shared {
     failure: OnceLock<String>,
     /// Ends a compaction that is under way as well.
     stop: Arc<AtomicBool>,
+    /// One step follows the other.
+    is_busy: AtomicBool,
     /// Space is to be given back.
     is_asked: AtomicBool,
     /// That is being done.
@@ -116,6 +118,11 @@ impl Compactor {
             // Full means that it will look anyway.
             let _ = wake.try_send(());
         }
+    }
+
+    /// False while it has nothing to do, or no room for it.
+    pub(super) fn is_busy(&self) -> bool {
+        self.shared.is_busy.load(Ordering::Relaxed)
     }
 
     /// So many bytes of rows are being written.
@@ -209,6 +216,7 @@ impl Worker<'_> {
     fn run(mut self, woken: &Receiver<()>, busy: &Sender<bool>) {
         self.read_guides();
         loop {
+            self.shared.is_busy.store(true, Ordering::Relaxed);
             let _ = busy.send(true);
             let step = self.step();
             let _ = busy.send(self.is_flushing());
@@ -231,6 +239,7 @@ impl Worker<'_> {
                     return;
                 }
             };
+            self.shared.is_busy.store(matches!(next, Next::Step), Ordering::Relaxed);
             let waited = match next {
                 Next::Step => continue,
                 Next::Pause(pause) => woken.recv_timeout(pause),

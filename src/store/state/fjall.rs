@@ -54,8 +54,10 @@ use view::{FjallView, given};
 const SEALED_MEMTABLES_MAX: usize = 2;
 /// Writes wait for a flush when there is as much in memory as this many memtables.
 const MEMTABLES_MAX: u64 = 4;
-/// A batch of one of so many parts of a memtable is worth a table of its own.
+/// A batch of one of so many parts of a memtable is worth a table of its own …
 const MEMTABLE_PARTS_OF_TABLE: u64 = 6;
+/// … and only one of so many of them while writes are slowed: it takes a place in level 0, however small.
+const PARTS_WHILE_SLOWED: u64 = 4;
 /// Between two looks at whether there is room again.
 const ROOM_POLL: Duration = Duration::from_millis(5);
 /// What is in memory will need room on the disk, and room to be merged. So below so many free bytes
@@ -75,6 +77,8 @@ pub struct FjallStore {
     // The thread first: it is joined before the database is closed.
     compactor: Compactor,
     pacer: Mutex<Pacer>,
+    /// What it has said last.
+    filling_millis: AtomicU64,
     editions: Arc<Editions>,
     slowness: Slowness,
     shredder: Arc<Shredder>,
@@ -128,6 +132,7 @@ impl FjallStore {
         Ok(Self {
             compactor,
             pacer: Pacer::new(brake.pace, options.level0_runs_max).into(),
+            filling_millis: AtomicU64::new(0),
             editions,
             slowness: Slowness::default(),
             shredder,
@@ -268,10 +273,11 @@ impl FjallStore {
 
     /// Whether these batches are better written as a table, and may be.
     fn is_for_table(&self, batches: &[Arc<Batch>], bytes: usize) -> bool {
+        let parts = if self.filling_time().is_zero() { 1 } else { PARTS_WHILE_SLOWED };
         // At a start fjall replays what is newer than any row of a table (`Database::recover`). So
         // one row of this table has to outlast compaction, as that of an applied index does.
         batches.iter().any(|batch| !batch.applied().is_empty())
-            && bytes as u64 >= self.memtable_bytes_max / MEMTABLE_PARTS_OF_TABLE
+            && bytes as u64 >= self.memtable_bytes_max / MEMTABLE_PARTS_OF_TABLE * parts
             && self.space.free() >= SHORT_BYTES
             && !self.compactor.keeps_out(self.database.write_buffer_size() > 0)
     }
@@ -357,6 +363,11 @@ impl StateStore for FjallStore {
         self.slowness.is_high()
     }
 
+    fn filling_time(&self) -> Duration {
+        let millis = self.compactor.is_busy().then(|| self.filling_millis.load(Ordering::Relaxed));
+        Duration::from_millis(millis.unwrap_or(0))
+    }
+
     fn foresee(&self, keys: &[&[u8]], known: Known<'_>) {
         let mut sought = Vec::from_iter(keys.iter().map(|key| Sought::new(key)));
         // Many ways lead to one leaf.
@@ -414,7 +425,8 @@ impl StateStore for FjallStore {
         let is_awaited = is_short
             || self.rows.sealed_memtable_count() >= SEALED_MEMTABLES_MAX
             || self.is_closing.load(Ordering::Acquire);
-        self.pacer().look(self.rows.tree.l0_run_count(), is_awaited, Instant::now());
+        let filling = self.pacer().look(self.rows.tree.l0_run_count(), is_awaited, Instant::now());
+        self.filling_millis.store(filling.as_millis() as u64, Ordering::Relaxed);
         let parts = if is_short { MEMTABLE_PARTS_IN_NEED } else { 1 };
         let bytes = self.memtable_bytes.load(Ordering::Relaxed);
         let is_full = bytes >= self.memtable_bytes_max / parts;

@@ -6,11 +6,13 @@ use super::store::{Known, StateError, StateStats, StateStore, StateView};
 use bytes::Bytes;
 use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
+use std::time::Duration;
 
 #[derive(Default)]
 pub(crate) struct Flaky {
     pub(crate) store: ModelStore,
     pub(crate) broken: AtomicBool,
+    pub(crate) filling_time: Mutex<Duration>,
     /// `a` for each row that was announced, `r` for each that was read.
     pub(crate) asked: Mutex<String>,
 }
@@ -42,6 +44,10 @@ impl StateStore for Flaky {
 
     fn waits_for_disk(&self) -> bool {
         self.store.waits_for_disk()
+    }
+
+    fn filling_time(&self) -> Duration {
+        *self.filling_time.lock().unwrap()
     }
 
     fn foresee(&self, keys: &[&[u8]], _: Known<'_>) {

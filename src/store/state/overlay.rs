@@ -56,6 +56,8 @@ pub struct Overlay {
     /// Oldest first.
     frozen: VecDeque<Frozen>,
     frozen_bytes: usize,
+    /// Of all batches so far.
+    ever_frozen_bytes: u64,
     last_frozen: BatchNumber,
     /// Rows that these written batches have removed, and that are still to leave the cache.
     removed: Vec<(BatchNumber, RowId)>,
@@ -111,6 +113,7 @@ impl Overlay {
             active: Active::default(),
             frozen: VecDeque::new(),
             frozen_bytes: 0,
+            ever_frozen_bytes: 0,
             last_frozen: BatchNumber(0),
             removed: Vec::new(),
             removals: 0,
@@ -235,6 +238,7 @@ impl Overlay {
         let frozen =
             FrozenBatch { overlay: self.id, number: self.last_frozen, batch: batch.into() };
         self.frozen_bytes += bytes;
+        self.ever_frozen_bytes += bytes as u64;
         self.frozen.push_back(Frozen { sent: frozen.clone(), bytes, removed });
         Some(frozen)
     }
@@ -253,6 +257,19 @@ impl Overlay {
     #[must_use]
     pub fn bytes(&self) -> usize {
         self.active.bytes + self.frozen_bytes
+    }
+
+    /// Bytes of all rows so far that the store has got or will get.
+    #[must_use]
+    pub fn made_bytes(&self) -> u64 {
+        self.ever_frozen_bytes + self.active.bytes as u64
+    }
+
+    /// By how many they may grow in a millisecond, if the store is behind.
+    #[must_use]
+    pub fn rate(&self) -> Option<u64> {
+        let millis = self.store.filling_time().as_millis() as u64;
+        (self.share.bytes as u64).checked_div(millis)
     }
 
     /// Whether the rows that are not frozen yet are worth a batch of their own.

@@ -8,6 +8,7 @@ use super::batch::Batch;
 use bytes::Bytes;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
 /// Says of a row's key that its prefix is forgotten: nobody will ever read it again, so the row may be
 /// dropped at any time.
@@ -101,6 +102,11 @@ pub trait StateStore: Send + Sync + 'static {
     /// Whether its reads wait for the disk, so that it pays to find out which come next.
     fn waits_for_disk(&self) -> bool {
         false
+    }
+
+    /// How long the overlays should take at least to fill their room with new rows. Zero unless the store is behind.
+    fn filling_time(&self) -> Duration {
+        Duration::ZERO
     }
 
     /// These keys will be asked for soon. Of any of them it may tell at once what [`StateStore::get`] would, if

@@ -57,6 +57,36 @@ fn reads_of_many_clients_are_asked_of_the_disk_together() {
 }
 
 #[test]
+fn while_the_store_is_behind_entries_come_at_its_rate_and_none_waits_for_long() {
+    let mut bench = Bench::on(Arc::new(Flaky::default()));
+    bench.open(ONE).unwrap();
+    bench.settle();
+    let mut index = 0;
+    // For how many milliseconds each waits, of two entries that write a new key of so many KiB.
+    let mut waits = |filling_seconds, kib: usize| {
+        *bench.store.filling_time.lock().unwrap() = std::time::Duration::from_secs(filling_seconds);
+        [(); 2].map(|()| {
+            index += 1;
+            let pairs = vec![(index.to_string().into(), vec![1; kib << 10].into())];
+            let (work, begun) = (vec![entry(index, &[Keys::MSet { pairs }])], bench.now + 1);
+            bench.work(ONE, vec![ApplyItem::Entries(work)]);
+            while bench.outcomes().is_empty() {
+                bench.now +=
+                    bench.applier.wait_millis(MonoMillis(bench.now)).expect("it goes on") - 1;
+                bench.turn(Vec::new());
+            }
+            bench.now - begun
+        })
+    };
+    assert_eq!(waits(0, 1_024), [0, 0]);
+    assert_eq!(waits(16, 1), [0, 0], "a few writes notice nothing");
+    // A sixty-fourth of the room.
+    assert!(matches!(waits(16, 1_024), [0, 235..=265]));
+    assert_eq!(waits(0, 1_024), [0, 0], "nothing is owed when it has caught up");
+    assert!(matches!(waits(1_000, 1_024), [0, 1_900..=2_000]));
+}
+
+#[test]
 fn a_read_by_lease_is_not_answered_once_the_lease_has_ended() {
     let mut bench = Bench::on(Arc::new(Flaky::default()));
     bench.open(ONE).unwrap();

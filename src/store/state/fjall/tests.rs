@@ -105,6 +105,40 @@ fn what_is_told_ahead_is_what_a_look_up_finds() {
 }
 
 #[test]
+fn behind_a_long_merge_writes_are_slowed_before_they_wait_and_new_tables_get_their_guides() {
+    let (dir, gate) = (tempfile::tempdir().expect("a folder"), Arc::new(Mutex::new(())));
+    let (its, (merges, merging)) = (Arc::clone(&gate), std::sync::mpsc::channel());
+    let forgotten = Arc::new(move |_: &[u8]| {
+        let _ = merges.send(());
+        drop(its.lock());
+        false
+    });
+    let options = FjallOptions { memtable_bytes: 128 << 10, forgotten, ..Default::default() };
+    let store = FjallStore::open(dir.path(), &options).expect("opens");
+    let prefix = bucket_prefix(GroupId(1), RowGeneration(1), Bucket(1), Epoch(1));
+    let mut batch = Batch::new();
+    for number in 0..MANY {
+        batch.put([&prefix[..], &number.to_be_bytes()].concat(), Bytes::from(vec![7; 200]));
+    }
+    batch.set_applied(GroupId(1), Index(1));
+    let (batches, shut) = ([Arc::new(batch)], gate.lock().unwrap());
+    while store.stats().level0_runs < 12 {
+        assert_eq!(store.filling_time(), Duration::ZERO);
+        store.write(&batches).expect("writes");
+        store.maintain().expect("healthy");
+    }
+    merging.recv_timeout(Duration::from_secs(60)).expect("a merge begins");
+    assert!(store.filling_time() > Duration::ZERO);
+    store.write(&batches).expect("writes");
+    let runs = &store.editions.newest().runs;
+    assert_eq!((store.stats().level0_runs, runs.guides()), (13, runs.tables().count()));
+    drop(shut);
+    while store.filling_time() > Duration::ZERO {
+        std::thread::sleep(ROOM_POLL);
+    }
+}
+
+#[test]
 fn a_large_batch_is_a_table_at_once_and_a_small_one_is_not() {
     let dir = tempfile::tempdir().expect("a folder");
     let (store, chance, model) = (open(dir.path()), &mut Chance::seeded(1), &mut Model::new());
