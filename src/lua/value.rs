@@ -44,7 +44,7 @@ pub enum Value {
     Shared(Rc<Shared>),
 }
 
-/// The derived one copies both words at once: see [`Value::put`].
+/// The derived one copies both words at once: see `Value::put`.
 impl Clone for Value {
     #[inline(always)]
     fn clone(&self) -> Self {

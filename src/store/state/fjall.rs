@@ -56,7 +56,7 @@ const SEALED_MEMTABLES_MAX: usize = 2;
 const MEMTABLES_MAX: u64 = 4;
 /// A batch of one of so many parts of a memtable is worth a table of its own …
 const MEMTABLE_PARTS_OF_TABLE: u64 = 6;
-/// … and only one of so many of them while writes are slowed: it takes a place in level 0, however small.
+/// … or of so many such parts while writes are slowed: a table takes a place in level 0, however small.
 const PARTS_WHILE_SLOWED: u64 = 4;
 /// Between two looks at whether there is room again.
 const ROOM_POLL: Duration = Duration::from_millis(5);
