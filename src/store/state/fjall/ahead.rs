@@ -28,7 +28,9 @@ pub(super) fn fetch(
     let (files, mut buffer, mut told) = (runs.files(), Vec::new(), 0);
     for (Sought { key, is_in_doubt, .. }, table, place) in in_blocks {
         let is_wanted = !is_in_doubt && place.size() <= BLOCK_BYTES_MAX && told < TOLD_BYTES_MAX;
-        match is_wanted.then(|| files.read_at_hand(table, place, &mut buffer)) {
+        // Where most blocks are on the disk, a try is one more call for each.
+        let is_tried = is_wanted && !slowness.is_high();
+        match is_tried.then(|| files.read_at_hand(table, place, &mut buffer)) {
             Some(Ok(block)) => {
                 slowness.note(false);
                 // Its filter may have erred, or the row stands in the next block.
