@@ -38,7 +38,7 @@ mod table;
 mod view;
 
 pub use address::{Address, AddressError};
-pub use bounds::{GROUPS_MAX, NODES_MAX, PAUSES_MAX};
+pub use bounds::{GROUPS_MAX, NODES_MAX, PAUSES_MAX, ZONE_BYTES_MAX};
 pub use change::{
     Author, ConfigCommand, ConfigPayload, ConfigQuery, ConfigReply, ConfigRequest, OwnerClaim,
     Placement, VersionSummary,

@@ -104,6 +104,9 @@ impl Errands {
             }
             if matches!(request.command, ConfigCommand::NodeAddress { .. }) {
                 is_info_told.set(true);
+                if let ConfigReply::Refused(refusal) = reply {
+                    tracing::error!("the cluster does not take this node's addresses: {refusal}");
+                }
             }
         });
     }

@@ -11,6 +11,7 @@ use eraft::actors::node::{DashboardPort, NodeSettings, Published, RedisTls};
 use eraft::ids::NodeId;
 use eraft::limits;
 use eraft::net::tls::Role;
+use eraft::shard::ZONE_BYTES_MAX;
 use nix::sched::{CpuSet, sched_getaffinity};
 use nix::unistd::Pid;
 use std::collections::BTreeMap;
@@ -146,7 +147,7 @@ pub(crate) fn check(config: Config) -> Result<NodeSettings, Trouble> {
         http_changes: config.http_changes == Some(true),
         dashboard,
         workers: config.workers.unwrap_or(1).max(1),
-        zone: config.zone,
+        zone: zone(config.zone)?,
         memory: config.memory.map(|size| size.0),
         snapshot_bytes_per_second: snapshot_rate(config.snapshot_rate)?,
         lease_reads: config.lease_reads == Some(true),
@@ -154,6 +155,16 @@ pub(crate) fn check(config: Config) -> Result<NodeSettings, Trouble> {
         busy_poll_micros: busy_poll(config.busy_poll)?,
         debug_commands: config.debug_commands == Some(true),
     })
+}
+
+/// A template whose variable is not set gives an empty one.
+fn zone(name: Option<String>) -> Result<Option<String>, Trouble> {
+    match name {
+        Some(name) if name.len() > ZONE_BYTES_MAX => Err(Trouble::new(format!(
+            "--zone {name:?} is too long: {ZONE_BYTES_MAX} bytes at most"
+        ))),
+        name => Ok(name.filter(|name| !name.is_empty())),
+    }
 }
 
 fn thrift(millis: Option<u64>) -> Result<u64, Trouble> {
@@ -322,6 +333,13 @@ mod tests {
         assert_eq!(settings.join, ["one:6379"]);
         assert!(settings.cluster.is_empty());
         assert_eq!(settings.announce[0], "127.0.0.1:6379");
+    }
+
+    #[test]
+    fn a_zone_is_one_that_the_table_takes() {
+        let zone = |name: &str| check(Config { zone: Some(name.into()), ..config() }).unwrap().zone;
+        assert_eq!([zone(""), zone("rack 1")], [None, Some("rack 1".into())]);
+        assert!(refused(|config| config.zone = Some("z".repeat(65))).contains("64 bytes"));
     }
 
     #[test]

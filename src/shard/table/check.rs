@@ -5,13 +5,10 @@ use crate::codec::DecodeError;
 use crate::ids::{GroupId, NodeId};
 use crate::limits;
 use crate::shard::address::{Address, AddressError};
-use crate::shard::bounds::{GROUPS_MAX, NODES_MAX, PAUSES_MAX};
+use crate::shard::bounds::{GROUPS_MAX, NODES_MAX, PAUSES_MAX, ZONE_BYTES_MAX};
 use crate::shard::level::LEVEL_NEWEST;
 use crate::shard::owners::BucketRange;
 use std::collections::BTreeMap;
-
-/// The longest name of a zone, bytes.
-const ZONE_BYTES_MAX: usize = 64;
 
 /// Why a table, or a part of one, cannot be right.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
