@@ -109,6 +109,19 @@ fn a_file_where_the_folder_should_be() {
 }
 
 #[test]
+fn a_founder_that_cannot_start() {
+    let _permit = gate::little();
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let data = folder.path().join("node-2/data");
+    std::fs::create_dir_all(&data).expect("made");
+    std::fs::write(data.join("identity"), "of another program").expect("written");
+    let ports = port::dev();
+    let output = dev(folder.path(), ports.redis, ports.http);
+    failed_saying(&output, &["needs all of its nodes"]);
+    failed_saying(&output, &["node-2/log"]);
+}
+
+#[test]
 fn a_read_only_mount() {
     let _permit = gate::half();
     let Some(mount) = crate::mount::Mount::memory(64, "ro") else {

@@ -210,7 +210,7 @@ impl Dev {
         let living =
             |nodes: &[Node]| nodes.iter().map(|node| node.pid().is_some()).collect::<Vec<_>>();
         let (alive, watched) = watch::channel(living(&nodes));
-        let waiting = ready::wait(self.plan.clone(), self.dir.clone(), watched);
+        let waiting = ready::wait(self.plan.clone(), self.dir.clone(), watched, self.restart);
         let mut waiting = std::pin::pin!(waiting);
         let (mut is_ready, mut failed) = (false, None);
         let mut look = interval(LOOK);

@@ -1,7 +1,7 @@
 //! From started processes to a cluster that serves: birth, once, and then a leader for every group.
 //!
-//! Asks the nodes as an admin over QUIC, like `eraftctl`. Never gives up: what is missing is said, and waited
-//! for.
+//! Asks the nodes as an admin over QUIC, like `eraftctl`. What is missing is said, and waited for, unless it is a
+//! founder that has ended for good.
 
 use crate::plan::{Plan, certs};
 use crate::trouble::{Trouble, say};
@@ -37,11 +37,13 @@ type Answers = BTreeMap<u32, Option<NodeStatus>>;
 /// The groups that there are, and the nodes that should hold a replica of each.
 type Groups = BTreeMap<GroupId, Vec<NodeId>>;
 
-/// Waits until the cluster serves. `alive` says which nodes' processes live, in the order of the plan.
+/// Waits until the cluster serves. `alive` says which nodes' processes live, in the order of the plan; `restart`, that
+/// the others are started again.
 pub(crate) async fn wait(
     mut plan: Plan,
     dir: PathBuf,
     alive: watch::Receiver<Vec<bool>>,
+    restart: bool,
 ) -> Result<(), Trouble> {
     let trouble = |error: &dyn std::fmt::Display| Trouble::new(error.to_string());
     let identity = Identity::load(&certs(&dir), Role::Admin).map_err(|error| trouble(&error))?;
@@ -64,6 +66,11 @@ pub(crate) async fn wait(
 
         let everybody = answers.len() == clients.len() && answers.values().all(Option::is_some);
         let unborn = answers.values().flatten().any(|status| status.cluster.is_none());
+        if unborn && !plan.born && !restart && living.contains(&false) {
+            return Err(Trouble::new(
+                "a new cluster needs all of its nodes: see the log of the one that has ended, and start again",
+            ));
+        }
         let strict = begun.elapsed() < ALL_NODES;
         let known = |group| answers.values().flatten().any(|status| leads(status, group));
         if everybody && (unborn || !plan.born) {
