@@ -82,19 +82,24 @@ fn a_write_is_not_sent_again_for_a_client_whose_time_is_out() {
     let mut cluster = Cluster::start_plain(gate::half());
     let leader = cluster.wait_until_settled().group(1).leader.expect("somebody leads");
     let (node, third) = (leader % NODES + 1, (leader + 1) % NODES + 1);
-    let [mut goes, mut reads, mut stays] = ["goes", "reads", "stays"].map(|name| {
+    let names = ["goes", "goes-too", "reads", "stays"];
+    let [mut goes, mut goes_too, mut reads, mut stays] = names.map(|name| {
         let mut client = cluster.client(node);
         says(&mut client, &format!("CLIENT SETNAME {name}"), "+OK");
         client
     });
     [leader, third].into_iter().for_each(|node| cluster.kill(node));
     goes.send(b"INCR given-up\r\nPUBLISH parts turns\r\nINCR given-up\r\n").expect("it listens");
-    thread::sleep(Duration::from_secs(1));
-    drop(goes);
+    // Threads that share a connection go on sending.
+    for command in [&b"INCR given-up\r\n"[..], b"PING\r\n"] {
+        goes_too.send(command).expect("it listens");
+        thread::sleep(Duration::from_secs(1));
+    }
+    drop([goes, goes_too]);
     reads.send_last(b"INCR half-closed\r\n").expect("it listens");
     cluster.revive(third);
     assert_eq!(next(&mut reads), ":1");
-    eventually("it has left", || !stays.line("CLIENT LIST").text().contains("name=goes"));
+    eventually("they have left", || !stays.line("CLIENT LIST").text().contains("name=goes"));
     says(&mut stays, "INCR given-up", ":1");
 }
 

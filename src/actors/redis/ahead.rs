@@ -10,6 +10,7 @@ use bytes::{BufMut, BytesMut};
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
@@ -34,11 +35,13 @@ pub(super) struct Ahead {
     room: AheadRoom,
     full: VecDeque<(BytesMut, OwnedSemaphorePermit)>,
     last: BytesMut,
+    /// When bytes came last.
+    came_at: Option<Instant>,
 }
 
 impl Ahead {
     pub(super) fn new(room: AheadRoom) -> Self {
-        Self { room, full: VecDeque::new(), last: BytesMut::new() }
+        Self { room, full: VecDeque::new(), last: BytesMut::new(), came_at: None }
     }
 
     pub(super) fn bytes(&self) -> usize {
@@ -55,6 +58,11 @@ impl Ahead {
         2 * self.full.len() > self.room.pieces
     }
 
+    /// Whether nothing has been read for so long.
+    pub(super) fn is_silent_for(&self, time: Duration) -> bool {
+        self.came_at.is_none_or(|at| at.elapsed() >= time)
+    }
+
     /// Reads some more, once there is room; `false` if no more will come. Nothing is lost if it is not awaited.
     pub(super) async fn read(&mut self, from: &mut (impl AsyncRead + Unpin)) -> io::Result<bool> {
         if self.needs_room() {
@@ -66,7 +74,12 @@ impl Ahead {
         match from.read_buf(&mut (&mut self.last).limit(most)).await {
             // What rustls makes of a FIN without `close_notify`. Commands tell their own ends.
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => Ok(false),
-            read => Ok(read? > 0),
+            Err(error) => Err(error),
+            Ok(0) => Ok(false),
+            Ok(_) => {
+                self.came_at = Some(Instant::now());
+                Ok(true)
+            }
         }
     }
 

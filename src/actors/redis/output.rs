@@ -34,6 +34,9 @@ const LINGER: Duration = Duration::from_millis(500);
 const STUCK: Duration = Duration::from_millis(20);
 /// How long one may take nothing that has most of the room for that, and needs more: others wait for it.
 const OVERFULL: Duration = Duration::from_secs(2);
+/// A client may close its side right behind a command, and still read the reply. Once the command has
+/// been held up for so long, a closed side means that it has gone.
+pub(super) const HALF_CLOSED: Duration = Duration::from_millis(100);
 /// So much of what a client sends behind a command that waits is read, bytes.
 const WAITING_BYTES_MAX: usize = 1024 * 1024;
 
@@ -256,7 +259,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
     pub(super) async fn given_up(&mut self) {
         if !self.has_gone().await {
             self.gone().await;
-            self.has_given_up = self.ahead.bytes() == 0;
+            self.has_given_up = self.ahead.is_silent_for(HALF_CLOSED);
         }
         if !self.has_given_up {
             std::future::pending().await

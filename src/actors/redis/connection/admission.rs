@@ -1,8 +1,7 @@
 //! What each command goes through before it is carried out.
 
-use super::waits::HALF_CLOSED;
 use super::{Batch, Connection};
-use crate::actors::redis::output::Output;
+use crate::actors::redis::output::{HALF_CLOSED, Output};
 use crate::actors::redis::{audit, redacted};
 use crate::kv::ReplyError;
 use crate::kv::parse::Resolved;

@@ -6,9 +6,8 @@
 //!
 //! What names no key is taken at any node, as in Redis Cluster: redis-py follows no MOVED within a transaction.
 
-use super::waits::HALF_CLOSED;
 use super::{Batch, Connection};
-use crate::actors::redis::output::Output;
+use crate::actors::redis::output::{HALF_CLOSED, Output};
 use crate::actors::redis::turn::{Few, Turn};
 use crate::actors::redis::{cluster, keyspace, together};
 use crate::ids::Bucket;

@@ -5,7 +5,7 @@
 
 use super::{Batch, Connection, Inlet};
 use crate::actors::redis::entry::Unblocked;
-use crate::actors::redis::output::Output;
+use crate::actors::redis::output::{HALF_CLOSED, Output};
 use crate::actors::redis::registry::Blocked;
 use crate::actors::router::Mode;
 use crate::kv::parse::resolve;
@@ -19,9 +19,6 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 /// Before it is asked again after an error.
 const PAUSE: Duration = Duration::from_millis(100);
-/// A client may close its side right behind a command, and still read the reply. Once the command has
-/// been held up for so long, a closed side means that it has gone.
-pub(super) const HALF_CLOSED: Duration = Duration::from_millis(100);
 /// The leader ends a wait in time, but a new one begins it anew: so much later it is ended here.
 const OVERDUE: Duration = Duration::from_millis(100);
 /// A clock that is so near to what most nodes take for the time is right, milliseconds.
