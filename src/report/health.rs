@@ -248,9 +248,12 @@ impl<'a> Health<'a> {
         if voters.iter().all(has_failed) && !voters.is_empty() {
             return format!("{what}: it has failed on {}, see the log there", names(voters));
         }
+        let step = match away.iter().all(has_failed) {
+            true => format!("it has failed on {}, see the log there and mend it", names(&away)),
+            false => format!("bring {} back", names(&away)),
+        };
         format!(
-            "{what}: bring {} back; only if that is impossible for good, see `eraftctl recover --help`",
-            names(&away)
+            "{what}: {step}; only if that is impossible for good, see `eraftctl recover --help`"
         )
     }
 

@@ -10,6 +10,7 @@ use crate::cluster::Cluster;
 use crate::gate;
 use crate::membership::votes_again;
 use crate::nodes::Nodes;
+use crate::recover::{LOST, SURVIVOR, goes_on};
 use crate::reply::Reply;
 use crate::resp::{Client, request};
 
@@ -19,13 +20,18 @@ const SMALL: usize = 1000;
 /// Values with which it does not.
 const LARGE: usize = 20_000;
 
-/// Writes, lets all replicas catch up, ends everything by `kill -9`, damages node 1, starts again.
-fn damaged_by(value_bytes: usize, damage: impl Fn(&[Segment])) -> Cluster {
-    let mut cluster = Cluster::start_calm();
+/// Writes, and lets all replicas catch up.
+fn written(cluster: Cluster, value_bytes: usize) -> Cluster {
     write_all(&cluster, value_bytes);
     cluster.wait_until_whole(Duration::from_secs(30));
     // What is applied everywhere may be synced a moment later on the slowest.
     std::thread::sleep(Duration::from_millis(500));
+    cluster
+}
+
+/// Then ends everything by `kill -9`, damages node 1, starts again.
+fn damaged_by(value_bytes: usize, damage: impl Fn(&[Segment])) -> Cluster {
+    let mut cluster = written(Cluster::start_calm(), value_bytes);
     cluster.kill_all();
     damage(&segments(&log_folder(&cluster, 1)));
     cluster.start_again();
@@ -44,14 +50,31 @@ fn a_corrupt_tail() {
     repaired(&cluster, SMALL);
 }
 
+fn corrupt_middle(segments: &[Segment]) {
+    let last = segments.last().expect("a used segment");
+    overwrite(&last.path, last.used_after(last.end / 2), 64);
+}
+
 #[test]
 fn a_corrupt_middle() {
-    let cluster = damaged_by(SMALL, |segments| {
-        let last = segments.last().expect("a used segment");
-        overwrite(&last.path, last.used_after(last.end / 2), 64);
-    });
+    let cluster = damaged_by(SMALL, corrupt_middle);
     others_serve(&cluster, SMALL);
     repaired(&cluster, SMALL);
+}
+
+#[test]
+fn a_majority_that_runs_with_damaged_logs_is_not_in_the_way_of_a_recovery() {
+    let mut cluster = written(Cluster::start_plain(gate::little()), SMALL);
+    LOST.into_iter().for_each(|node| cluster.kill(node));
+    for node in LOST {
+        corrupt_middle(&segments(&log_folder(&cluster, node)));
+        cluster.revive(node);
+    }
+    cluster.wait_for_status("both have found the damage", Duration::from_secs(30), |status| {
+        LOST.iter().all(|node| status.group(1).role_on(*node) == Some("failed"))
+    });
+    goes_on(&cluster, 1);
+    all_is_there(&cluster, SURVIVOR, SMALL);
 }
 
 #[test]

@@ -14,8 +14,8 @@ use crate::reply::Reply;
 use crate::talk::eventually;
 
 /// The one that goes on.
-const SURVIVOR: u16 = 3;
-const LOST: [u16; 2] = [1, 2];
+pub(crate) const SURVIVOR: u16 = 3;
+pub(crate) const LOST: [u16; 2] = [1, 2];
 const KEYS: usize = 60;
 const GROUPS: [u64; 3] = [0, 1, 2];
 
@@ -136,7 +136,7 @@ fn bereft() -> Cluster {
 }
 
 /// Recovers a group as soon as that can be done.
-fn goes_on(nodes: &Nodes, group: u64) {
+pub(crate) fn goes_on(nodes: &Nodes, group: u64) {
     eventually("nothing is in the way", || {
         let shown = recover(nodes, group, &["--json"]);
         serde_json::from_slice::<Value>(&shown.stdout).is_ok_and(|it| it["obstacle"].is_null())

@@ -135,6 +135,13 @@ impl Caretaker {
         }
     }
 
+    /// The members that have said so of late.
+    #[must_use]
+    pub fn forgetful(&self, members: &Membership, now: MonoMillis) -> Vec<NodeId> {
+        let fresh = self.forgotten.iter().filter(|(_, (_, at))| now.since(*at) < WORD_MILLIS);
+        fresh.filter(|(node, (disk, _))| members.holds(**node, *disk)).map(|it| *it.0).collect()
+    }
+
     /// What to do, as the leader with this status.
     pub fn step(&mut self, seen: &Status, now: MonoMillis) -> Care {
         let is_fresh = |word: &(Incarnation, MonoMillis)| now.since(word.1) < WORD_MILLIS;

@@ -85,6 +85,8 @@ pub struct Survivor {
     pub status: Status,
     /// Its state.
     pub stats: Stats,
+    /// The members that run, and never vote again: their logs are damaged or old.
+    pub forgetful: Vec<NodeId>,
     /// Why it cannot go on alone, as far as the replica itself knows.
     pub obstacle: Option<String>,
     /// Names how it stands: whoever confirms a recovery has seen it.

@@ -24,7 +24,8 @@ impl GroupActor {
         let era = Era { number: u32::MAX, mark: 0 };
         let obstacle = core.driver.decree(era).err().map(|error| error.to_string());
         let token = token(self.seed.group, &status);
-        Some(Survivor { status, stats: self.seed.board.stats(), obstacle, token })
+        let forgetful = core.driver.forgetful(self.seed.shared.mono());
+        Some(Survivor { status, stats: self.seed.board.stats(), forgetful, obstacle, token })
     }
 
     /// How does it stand?

@@ -12,7 +12,7 @@ use crate::actors::config;
 use crate::actors::group::message::{GroupMessage, Survivor};
 use crate::actors::router::Router;
 use crate::actors::shared::Shared;
-use crate::ids::{Era, GroupId, Incarnation};
+use crate::ids::{Era, GroupId, Incarnation, NodeId};
 use crate::net::message::{AdminResponse, MemberSeen, RecoveryReport};
 use crate::raft::Membership;
 use crate::raft::quorum::{VoteResult, joint_vote};
@@ -72,7 +72,7 @@ async fn stand(shared: &Shared, group: GroupId) -> Result<Survivor, String> {
 }
 
 fn report(shared: &Shared, group: GroupId, survivor: &Survivor) -> RecoveryReport {
-    let Survivor { status, stats, obstacle, token } = survivor;
+    let Survivor { status, stats, forgetful, obstacle, token } = survivor;
     let membership = &status.membership;
     let now = shared.mono();
     let others = membership.everyone().into_iter().filter(|node| *node != shared.node);
@@ -83,7 +83,7 @@ fn report(shared: &Shared, group: GroupId, survivor: &Survivor) -> RecoveryRepor
         connected: shared.peers.is_connected(node),
         silent_millis: shared.watch().silent_millis(node, now),
     };
-    let obstacle = obstacle.clone().or_else(|| reachable(shared, membership));
+    let obstacle = obstacle.clone().or_else(|| reachable(shared, membership, forgetful));
     RecoveryReport {
         group,
         node: shared.node,
@@ -105,12 +105,13 @@ fn report(shared: &Shared, group: GroupId, survivor: &Survivor) -> RecoveryRepor
 }
 
 /// A majority that can be reached elects a leader by itself.
-fn reachable(shared: &Shared, membership: &Membership) -> Option<String> {
+fn reachable(shared: &Shared, membership: &Membership, forgetful: &[NodeId]) -> Option<String> {
     let routing = shared.routing();
     // A node that runs with an empty disk is a stranger until the config group has barred its old one.
     let is_lost = |node| {
         let known = routing.as_ref().zip(membership.disk(node));
-        !shared.kinship_of(node).counts()
+        forgetful.contains(&node)
+            || !shared.kinship_of(node).counts()
             || known.is_some_and(|(routing, disk)| routing.table().barred.contains(&(node, disk)))
     };
     let here =

@@ -252,4 +252,8 @@ fn who_runs_is_not_to_be_brought_back() {
     let wanted =
         "group 1: has no living replica: it has failed on nodes 1, 2, 3, see the log there";
     assert_eq!(problems(&said), [wanted]);
+    status(&mut said, 3).groups[1].role = "candidate".into();
+    let shown = problems(&said).remove(0);
+    assert!(shown.contains("live): it has failed on nodes 1, 2, see the log there"), "{shown}");
+    assert!(shown.contains("eraftctl recover"), "{shown}");
 }

@@ -26,6 +26,12 @@ impl Driver {
         self.raft.status()
     }
 
+    /// The members that say that their disks have forgotten what they promised.
+    #[must_use]
+    pub fn forgetful(&self, now: MonoMillis) -> Vec<NodeId> {
+        self.caretaker.forgetful(self.raft.membership(), now)
+    }
+
     /// What lets this replica go on alone in a later era; see [`Raft::decree`].
     ///
     /// # Errors
