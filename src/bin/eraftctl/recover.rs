@@ -112,8 +112,9 @@ fn text(report: &RecoveryReport) -> String {
     lines.push(
         "If any of them can be brought back with its disk, do that instead. Else stop them before you go\n\
          on: a majority of them that comes back and is reached by clients, but not by this node, could serve\n\
-         a second group of the same name. Only nodes whose log of this group is damaged may run on. Wipe a\n\
-         disk only if no other group needs it."
+         a second group of the same name. Wipe a disk only if no other group needs it.\n\
+         A node whose log of this group is damaged may run on. That replica is then deleted: to keep what\n\
+         it has, copy the node's directory first."
             .into(),
     );
     lines.push(
