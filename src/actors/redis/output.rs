@@ -35,7 +35,7 @@ const STUCK: Duration = Duration::from_millis(20);
 /// How long one may take nothing that has most of the room for that, and needs more: others wait for it.
 const OVERFULL: Duration = Duration::from_secs(2);
 /// A client may close its side right behind a command, and still read the reply. Once the command has
-/// been held up for so long, a closed side means that it has gone.
+/// been held up for so long, or the client silent, a closed side means that it has gone.
 pub(super) const HALF_CLOSED: Duration = Duration::from_millis(100);
 /// So much of what a client sends behind a command that waits is read, bytes.
 const WAITING_BYTES_MAX: usize = 1024 * 1024;
@@ -445,6 +445,30 @@ mod tests {
         drop(theirs);
         let error = output.pause(PATIENCE).await.unwrap_err();
         assert_eq!(error.kind(), io::ErrorKind::ConnectionAborted);
+    }
+
+    #[tokio::test]
+    async fn only_a_client_that_closes_after_a_silence_has_given_up() {
+        let registry = registry();
+        for is_silent in [false, true] {
+            let (mut ours, mut theirs) = tokio::io::duplex(1024);
+            let mut output = Output::new(&mut ours, entry(&registry), registry.clone());
+            let client = async move {
+                theirs.write_all(b"PING\r\n").await.unwrap();
+                if is_silent {
+                    tokio::task::yield_now().await;
+                    sleep(HALF_CLOSED).await;
+                }
+                drop(theirs);
+                tokio::task::yield_now().await;
+            };
+            let has_given_up = tokio::select! {
+                biased;
+                () = output.given_up() => true,
+                () = client => false,
+            };
+            assert_eq!(has_given_up, is_silent);
+        }
     }
 
     #[tokio::test]
