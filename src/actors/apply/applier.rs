@@ -222,6 +222,9 @@ impl<S: ApplySink> Applier<S> {
         if self.overlay.has_much() || self.holds {
             self.freeze_if_due(now);
         }
+        if let Some(millis) = self.throttle.shut_for(now) {
+            self.sink.slowed(millis);
+        }
         self.throttle.admits(self.overlay.made_bytes(), self.overlay.rate(), now)
             && !self.overlay.is_full()
             && !self.holds

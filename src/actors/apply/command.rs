@@ -300,6 +300,8 @@ pub trait ApplySink: Send {
     ///
     /// [`Event::LeaseLate`]: crate::actors::group::event::Event::LeaseLate
     fn leases_ended(&mut self, _: GroupId, _units: usize) {}
+    /// The thread has paused for so long, because the store is behind.
+    fn slowed(&mut self, _millis: u64) {}
     /// Counts for the metrics.
     fn worked(&mut self, entries: u64, commands: u64, overlay_bytes: usize);
 }

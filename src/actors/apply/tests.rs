@@ -35,6 +35,7 @@ struct Heard {
     failed: Vec<(GroupId, Failure)>,
     commands: VecDeque<Command>,
     publications: Vec<Publication>,
+    slowed_millis: u64,
 }
 
 #[derive(Clone, Default)]
@@ -76,6 +77,10 @@ impl ApplySink for Ear {
     }
 
     fn pump(&mut self) {}
+
+    fn slowed(&mut self, millis: u64) {
+        self.0.lock().unwrap().slowed_millis += millis;
+    }
 
     fn worked(&mut self, _: u64, _: u64, _: usize) {}
 }

@@ -169,6 +169,7 @@ impl Default for LogMetrics {
 pub struct ApplyMetrics {
     pub entries: Counter,
     pub commands: Counter,
+    pub slowed: Counter,
     pub overlay: Gauge,
     pub batches: Counter,
     pub leases_late: Counter,
@@ -181,6 +182,7 @@ impl ApplyMetrics {
         Self {
             entries: counter!(APPLY_ENTRIES),
             commands: counter!(APPLY_COMMANDS),
+            slowed: counter!(APPLY_SLOWED),
             overlay: gauge!(OVERLAY_BYTES),
             batches: counter!(STATE_WRITES),
             leases_late: counter!(LEASES_LATE),

@@ -64,6 +64,7 @@ table! {
     WAL_SYNCS = "eraft_wal_syncs_total", Counter, Count, "", "Syncs of the log.";
     APPLY_ENTRIES = "eraft_apply_entries_total", Counter, Count, "", "Entries applied.";
     APPLY_COMMANDS = "eraft_apply_commands_total", Counter, Count, "", "Commands applied or read.";
+    APPLY_SLOWED = "eraft_apply_slowed_microseconds_total", Counter, Microseconds, "", "Time for which apply threads have paused because compaction is behind.";
     OVERLAY_BYTES = "eraft_state_overlay_bytes", Gauge, Bytes, "", "Rows applied and not yet written to the state store.";
     STATE_WRITES = "eraft_state_batches_total", Counter, Count, "", "Batches written to the state store.";
     POLLED = "eraft_busy_poll_microseconds_total", Counter, Microseconds, "", "Time in which a worker looked for more commands instead of sleeping (`--busy-poll`).";

@@ -212,6 +212,10 @@ impl ApplySink for NodeSink {
         }
     }
 
+    fn slowed(&mut self, millis: u64) {
+        self.metrics.slowed.increment(millis * 1_000);
+    }
+
     fn worked(&mut self, entries: u64, commands: u64, overlay_bytes: usize) {
         self.shared.work.fetch_add(entries, std::sync::atomic::Ordering::Relaxed);
         self.metrics.entries.increment(entries);

@@ -286,6 +286,16 @@ impl FjallStore {
         locked(&self.pacer)
     }
 
+    /// Sets the pace of compaction, and that of writes.
+    fn pace(&self, is_awaited: bool) {
+        let (mut pacer, runs, now) = (self.pacer(), self.rows.tree.l0_run_count(), Instant::now());
+        let filling = pacer.look(runs, is_awaited, now);
+        self.filling_millis.store(filling.as_millis() as u64, Ordering::Relaxed);
+        if pacer.tells(self.filling_time(), now) {
+            tracing::warn!(runs, "state store: compaction is behind, so writes are slowed");
+        }
+    }
+
     /// Makes tables of all memtables, which would hide newer rows in a table. False if not now.
     fn flush(&self) -> Result<bool, StateError> {
         if self.memtable_bytes.load(Ordering::Relaxed) > 0 && !self.rotate()? {
@@ -425,8 +435,7 @@ impl StateStore for FjallStore {
         let is_awaited = is_short
             || self.rows.sealed_memtable_count() >= SEALED_MEMTABLES_MAX
             || self.is_closing.load(Ordering::Acquire);
-        let filling = self.pacer().look(self.rows.tree.l0_run_count(), is_awaited, Instant::now());
-        self.filling_millis.store(filling.as_millis() as u64, Ordering::Relaxed);
+        self.pace(is_awaited);
         let parts = if is_short { MEMTABLE_PARTS_IN_NEED } else { 1 };
         let bytes = self.memtable_bytes.load(Ordering::Relaxed);
         let is_full = bytes >= self.memtable_bytes_max / parts;

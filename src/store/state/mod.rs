@@ -75,6 +75,8 @@ pub use options::FjallOptions;
 pub use overlay::{FROZEN_BATCHES_MAX, Overlay};
 pub use queue::{BULK_BATCHES_MAX, Command, QUEUE_COMMANDS_MAX, SubmitError};
 pub use room::OverlayRoom;
-pub use store::{Forgotten, Known, OpenError, StateError, StateStats, StateStore, StateView};
+pub use store::{
+    FILLING_MAX, Forgotten, Known, OpenError, StateError, StateStats, StateStore, StateView,
+};
 pub use thread::{StateEvents, StateHandle, StateThread};
 pub(crate) use viewed::Viewed;

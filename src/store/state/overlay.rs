@@ -10,7 +10,8 @@
 //!
 //! A row stays in the cache until the store has it, so it is never invisible in between. How much may
 //! stay is limited. So the apply thread's turn is: apply; freeze and submit if [`Overlay::can_freeze`];
-//! and while [`Overlay::must_wait`], wait for `written` and do nothing else.
+//! and while [`Overlay::must_wait`], wait for `written` and do nothing else. While the store is behind, keep to
+//! [`Overlay::rate`].
 
 mod tidying;
 
@@ -21,7 +22,7 @@ use super::freezing::Freezing;
 use super::layers::merged;
 use super::room::{OverlayRoom, Share};
 use super::shelf::Shelf;
-use super::store::{StateError, StateStore};
+use super::store::{FILLING_MAX, StateError, StateStore};
 use crate::ids::{GroupId, Index};
 use crate::limits;
 use crate::rows::{Glance, PartKey, Rows, Signposts};
@@ -268,8 +269,12 @@ impl Overlay {
     /// By how many they may grow in a millisecond, if the store is behind.
     #[must_use]
     pub fn rate(&self) -> Option<u64> {
-        let millis = self.store.filling_time().as_millis() as u64;
-        (self.share.bytes as u64).checked_div(millis)
+        let (time, all) = (self.store.filling_time(), self.share.bytes as u64);
+        let twice_free = all.saturating_sub(self.bytes() as u64).saturating_mul(2);
+        // Nobody knows when the store takes rows again. By the square, what is free shrinks only as one over the time.
+        let room =
+            if time >= FILLING_MAX && twice_free < all { twice_free.pow(2) / all } else { all };
+        room.checked_div(time.as_millis() as u64).map(|rate| rate.max(1))
     }
 
     /// Whether the rows that are not frozen yet are worth a batch of their own.

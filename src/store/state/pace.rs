@@ -5,6 +5,7 @@
 //! room before its end: so the room that is left has to last until then.
 
 use super::options::LEVEL0_TABLES;
+use super::store::FILLING_MAX;
 use nix::time::ClockId;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
@@ -21,9 +22,7 @@ const RUN_MEMORY: Duration = Duration::from_secs(10);
 const QUIET: Duration = Duration::from_secs(6);
 /// It rests so long at a time at most: it may be wanted meanwhile.
 const REST_MAX: Duration = Duration::from_millis(20);
-/// While level 0 is full, the overlays take so long to fill; half as long for each run that it has less.
-const FILLING_MAX: Duration = Duration::from_secs(20);
-/// The log tells when they take so long, and so often at most.
+/// The log tells when the overlays take so long to fill, and so often at most.
 const FILLING_TOLD: Duration = Duration::from_secs(10);
 const TOLD_EVERY: Duration = Duration::from_secs(60);
 
@@ -75,7 +74,7 @@ impl Pacer {
         if runs >= remembered {
             self.peak = Some((runs, now));
         }
-        let filling = self.filling_time(runs, runs.max(remembered));
+        let filling = self.slowing(runs, runs.max(remembered));
         let runs_urgent = self.runs_max.saturating_sub(RUNS_SPARE);
         let all = runs_urgent.saturating_sub(LEVEL0_TABLES);
         let left = runs_urgent.saturating_sub(runs.max(remembered)).min(all);
@@ -83,15 +82,20 @@ impl Pacer {
         let rests = is_written && !is_awaited && filling.is_zero();
         let rest = if rests { REST_PER_WORK_MAX * left.pow(2) / all.max(1).pow(2) } else { 0 };
         self.pace.0.store(rest, Relaxed);
-        if filling >= FILLING_TOLD && self.told_at.is_none_or(|at| now - at >= TOLD_EVERY) {
-            self.told_at = Some(now);
-            tracing::warn!(runs, "state store: compaction is behind, so writes are slowed");
-        }
         filling
     }
 
-    /// Writes are slowed from two thirds of all runs on, and sooner if there were more of late.
-    fn filling_time(&self, runs: usize, most: usize) -> Duration {
+    /// Whether the log should tell now that the overlays take so long to fill.
+    pub(super) fn tells(&mut self, filling: Duration, now: Instant) -> bool {
+        let tells = filling >= FILLING_TOLD && self.told_at.is_none_or(|at| now - at >= TOLD_EVERY);
+        if tells {
+            self.told_at = Some(now);
+        }
+        tells
+    }
+
+    /// Writes are slowed from two thirds of all runs on, and sooner if there were more of late: twice as much with each.
+    fn slowing(&self, runs: usize, most: usize) -> Duration {
         let behind = (runs + most).div_ceil(2);
         if runs <= LEVEL0_TABLES || behind < self.runs_max * 2 / 3 {
             return Duration::ZERO;
@@ -132,6 +136,15 @@ mod tests {
         assert_eq!(millis(11, &[6, 7, 8, 10, 11, 12]), [0, 1_250, 2_500, 10_000, 20_000, 20_000]);
         assert_eq!(millis(11, &[11, 4, 5, 6]), [20_000, 0, 2_500, 5_000]);
         assert_eq!(millis(6, &[4, 5, 6, 4]), [0, 10_000, 20_000, 0]);
+    }
+
+    #[test]
+    fn the_log_tells_of_much_slowing_once_a_minute() {
+        let (mut pacer, now) = (Pacer::new(Pace::default(), 11), Instant::now());
+        let tells = |(filling, later)| pacer.tells(filling, now + Duration::from_secs(later));
+        let looks =
+            [(FILLING_TOLD / 2, 0), (FILLING_TOLD, 1), (FILLING_MAX, 60), (FILLING_MAX, 61)];
+        assert_eq!(looks.map(tells), [false, true, false, true]);
     }
 
     #[test]

@@ -18,6 +18,9 @@ use std::time::Duration;
 /// asked from the store's own threads while they compact and must neither block for long nor panic.
 pub type Forgotten = Arc<dyn Fn(&[u8]) -> bool + Send + Sync>;
 
+/// The longest [`StateStore::filling_time`].
+pub const FILLING_MAX: Duration = Duration::from_secs(20);
+
 /// The store failed after it was open.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum StateError {
@@ -104,7 +107,8 @@ pub trait StateStore: Send + Sync + 'static {
         false
     }
 
-    /// How long the overlays should take at least to fill their room with new rows. Zero unless the store is behind.
+    /// How long the overlays should take at least to fill their room with new rows. Zero unless the store is behind,
+    /// and [`FILLING_MAX`] while it takes none.
     fn filling_time(&self) -> Duration {
         Duration::ZERO
     }

@@ -29,6 +29,11 @@ impl Throttle {
         !self.is_shut
     }
 
+    /// For how many milliseconds its last answer has been no.
+    pub(super) fn shut_for(&self, now: MonoMillis) -> Option<u64> {
+        self.is_shut.then(|| now.since(self.seen.1))
+    }
+
     /// Whether it has just said no.
     pub(super) fn is_shut(&self) -> bool {
         self.is_shut

@@ -84,6 +84,7 @@ fn while_the_store_is_behind_entries_come_at_its_rate_and_none_waits_for_long() 
     assert!(matches!(waits(16, 1_024), [0, 235..=265]));
     assert_eq!(waits(0, 1_024), [0, 0], "nothing is owed when it has caught up");
     assert!(matches!(waits(1_000, 1_024), [0, 1_900..=2_000]));
+    assert!((2_100..=2_300).contains(&bench.ear.0.lock().unwrap().slowed_millis), "both waits");
 }
 
 #[test]

@@ -242,6 +242,23 @@ fn a_node_is_on_the_shelf_until_its_row_changes() {
 }
 
 #[test]
+fn while_the_store_takes_nothing_the_rate_falls_with_the_room_that_is_left() {
+    let (store, room) = (Arc::new(Flaky::default()), OverlayRoom::new(16 << 20, 1 << 20));
+    let mut overlay = Overlay::one_of(OverlayId(0), store.clone(), room.into());
+    let rate = |overlay: &Overlay, filling| {
+        *store.filling_time.lock().unwrap() = filling;
+        overlay.rate().expect("it is slowed")
+    };
+    let mut rates = Vec::new();
+    for (key, mib) in [(b"a", 7), (b"b", 5), (b"c", 2), (b"d", 2)] {
+        overlay.put(key.to_vec(), vec![0; mib << 20].into());
+        rates.push(rate(&overlay, FILLING_MAX));
+        assert_eq!(rate(&overlay, FILLING_MAX / 2), 1_677, "while it takes rows, at {key:?}");
+    }
+    assert_eq!(rates, [838, 209, 52, 1]);
+}
+
+#[test]
 fn rows_that_were_taken_back_are_read_anew_and_others_stay() {
     let mut overlay = Overlay::new(Arc::new(ModelStore::default()));
     assert_eq!([b"a", b"b"].map(|key| overlay.get(key)), [None, None]);
