@@ -65,8 +65,11 @@ const WORDS_FORBIDDEN: &[&str] = &[
 ];
 
 /// Who may say one of them: the order of an `IndexMap` does not depend on its hash.
-const WORDS_ALLOWED: &[(&str, &str)] =
-    &[("lua/value.rs", "RandomState"), ("kv/machine/hand.rs", "RandomState")];
+const WORDS_ALLOWED: &[(&str, &str)] = &[
+    ("lua/value.rs", "RandomState"),
+    ("kv/machine/hand.rs", "RandomState"),
+    ("kv/machine/watches.rs", "RandomState"),
+];
 
 /// Beginnings of paths that do not occur there.
 const PATHS_FORBIDDEN: &[&str] = &[

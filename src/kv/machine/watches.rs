@@ -16,6 +16,8 @@ use crate::kv::reply::Reply;
 use crate::rows::{RowGeneration, Rows};
 use crate::time::UnixMillis;
 use bytes::Bytes;
+use foldhash::fast::RandomState;
+use indexmap::IndexMap;
 use std::collections::{BTreeMap, BTreeSet};
 
 const NAME: &[u8] = b"watch";
@@ -41,8 +43,9 @@ pub(super) struct Watches {
     /// The next moment is not earlier: where a key moves, later moments are greater ones as well. 0 in entries of
     /// older clusters, in which a key that is watched for the first time counts as never changed.
     floor: u64,
-    /// By place: since when it is watched, and when it changed last.
-    rows: BTreeMap<Vec<u8>, (u64, u64)>,
+    /// By place: since when it is watched, and when it changed last. Every write asks here, and a watch stays until
+    /// others push it out. Their order differs between replicas that were opened at different times.
+    rows: IndexMap<Vec<u8>, (u64, u64), RandomState>,
     by_age: BTreeMap<u64, Vec<u8>>,
     /// Of all names.
     bytes: usize,
@@ -80,6 +83,7 @@ impl Watches {
             }
             trouble.is_none()
         });
+        watches.rows.sort_unstable_keys();
         for (place, (since, changed)) in &watches.rows {
             watches.now = watches.now.max(*since).max(*changed);
             watches.bytes += PREFIX_BYTES + place.len();
@@ -131,20 +135,16 @@ impl Watches {
             && let Some((_, oldest)) = self.by_age.pop_first()
         {
             self.bytes -= PREFIX_BYTES + oldest.len();
-            self.rows.remove(&oldest);
+            self.rows.swap_remove(&oldest);
             self.dirty.insert(oldest);
         }
     }
 
     /// A key was written or removed.
     pub(super) fn changed(&mut self, row: &[u8]) {
-        if self.rows.is_empty() {
-            return;
-        }
         let place = place(row);
-        if self.rows.contains_key(place) {
-            let now = self.pass();
-            self.rows.entry(place.to_vec()).and_modify(|(_, changed)| *changed = now);
+        if let Some(at) = self.rows.get_index_of(place) {
+            self.rows[at].1 = self.pass();
             self.dirty.insert(place.to_vec());
         }
     }
@@ -211,7 +211,8 @@ impl Machine {
             level < LIVING_LEVEL || data_home(place).is_some_and(is_living)
         };
         let places = self.watches.rows.keys().filter(may_be_there);
-        let watched = Vec::from_iter(places.map(|place| self.layout.row(place)));
+        let mut watched = Vec::from_iter(places.map(|place| self.layout.row(place)));
+        watched.sort_unstable();
         if level >= DUE_LEVEL {
             self.effort.spend(Cost::Buckets(self.watches.rows.len()));
             watched.iter().for_each(|row| self.effort.spend(Cost::Row(row.len())));

@@ -65,3 +65,20 @@ fn a_key_that_had_expired_before_it_was_watched_is_not_changed_by_the_sweep() {
     };
     assert!(is_noticed(23) && !is_noticed(24));
 }
+
+#[test]
+fn a_flush_changes_watches_alike_on_a_replica_that_was_opened_since() {
+    let after_flush = |is_reopened| {
+        let mut replica = Replica::new();
+        for key in (0..20).map(|number| number.to_string()) {
+            replica.run(set(&key, "v"));
+            watch(&mut replica, &key);
+        }
+        if is_reopened {
+            replica = replica.reopened();
+        }
+        replica.run(Command::Flush);
+        replica.dump()
+    };
+    assert!(after_flush(true) == after_flush(false));
+}
