@@ -132,8 +132,8 @@ fn within<T: TryFrom<i64>>(number: i64, least: i64, most: i64) -> Result<T, Stri
     fitting.ok_or(format!("argument must be between {least} and {most} inclusive"))
 }
 
-/// With the units of Redis' `memtoull`.
-fn bytes(text: &str) -> Result<i64, &'static str> {
+/// A size with the units of Redis' `memtoull`.
+pub(crate) fn bytes(text: &str) -> Result<i64, &'static str> {
     const WRONG: &str = "argument must be a memory value";
     let unit = text.trim_start_matches(|letter: char| letter.is_ascii_digit());
     let number: i64 = text[..text.len() - unit.len()].parse().map_err(|_| WRONG)?;

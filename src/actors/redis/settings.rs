@@ -6,7 +6,7 @@ use crate::actors::config;
 use crate::actors::policy::Policy;
 use crate::actors::rounds::{Round, await_peers};
 use crate::kv::acl::{DEFAULT_USER, User};
-use crate::kv::tuning::VALUE_LIMIT;
+use crate::kv::tuning::{self, VALUE_LIMIT};
 use crate::kv::{Reply, ReplyError, VALUE_LIMIT_LEVEL, glob};
 use crate::limits::REQUEST_TIMEOUT;
 use crate::net::message::PortMessage;
@@ -168,7 +168,7 @@ fn plan_set(
                 return Err(failed("duplicate parameter"));
             }
             _ if name == REQUIREPASS => values.push(default_user(policy, value)?),
-            Some((_, now)) if now.as_bytes().eq_ignore_ascii_case(value) => {}
+            Some((_, now)) if means(value, now) => {}
             // Older programs do not know it as a setting.
             _ if name == VALUE_LIMIT && caller.router.level() < VALUE_LIMIT_LEVEL => {
                 if *value != caller.router.value_bytes_max().to_string() {
@@ -188,6 +188,12 @@ fn plan_set(
         names.push(name);
     }
     Ok(Plan { summary: format!("CONFIG SET {}", names.join(" ")), values })
+}
+
+/// Whether a value is another way to write that of a setting.
+fn means(value: &[u8], now: &str) -> bool {
+    let size = str::from_utf8(value).ok().and_then(|text| tuning::bytes(text).ok());
+    now.as_bytes().eq_ignore_ascii_case(value) || size.is_some_and(|size| now.parse() == Ok(size))
 }
 
 /// The default user with this password alone; with an empty one, open to all.
