@@ -53,6 +53,7 @@ mod readings;
 mod redis;
 mod rounds;
 pub mod router;
+pub mod salvage;
 mod saving;
 mod savings;
 mod secretaries;

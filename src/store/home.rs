@@ -98,6 +98,22 @@ impl Home {
         Ok(home)
     }
 
+    /// The state store in a data directory, for who only reads that.
+    ///
+    /// # Errors
+    /// When there is none, or a later program has written it.
+    pub fn state_in(dir: &Path) -> Result<PathBuf, HomeError> {
+        HomeIdentity::check_level(dir)?;
+        let state = dir.join("state");
+        match fs::read_dir(&state).map(|mut files| files.next()) {
+            Ok(Some(_)) => Ok(state),
+            Err(error) if error.kind() == io::ErrorKind::PermissionDenied => {
+                Err(HomeError::Io { path: state, error })
+            }
+            _ => Err(HomeError::NoState(dir.to_owned())),
+        }
+    }
+
     /// Who lives here.
     #[must_use]
     pub fn identity(&self) -> &HomeIdentity {

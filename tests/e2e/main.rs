@@ -94,6 +94,7 @@ mod released;
 mod rights;
 mod rolling;
 mod run_contract;
+mod salvage;
 mod saved;
 mod scripts;
 mod sentinel;

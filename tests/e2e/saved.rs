@@ -125,7 +125,7 @@ fn back_up_in_two_parts(cluster: &Cluster, dir: &Path) {
     }
 }
 
-fn assert_all_same(one: &mut Client, other: &mut Client) {
+pub(crate) fn assert_all_same(one: &mut Client, other: &mut Client) {
     for database in ["0", "3"] {
         for client in [&mut *one, &mut *other] {
             assert!(client.command(&["SELECT", database]).is_ok());

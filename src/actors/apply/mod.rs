@@ -24,5 +24,6 @@ pub use command::{
 };
 pub use inboxes::ApplyInboxes;
 pub use live::{Forgotten, Live};
+pub(super) use machine::stored_lives;
 pub use publication::{Publication, Withheld};
 pub use thread::{ApplyInbox, ApplyThread};

@@ -120,7 +120,7 @@ impl Doorkeeper {
                     "the replica here counts for nothing until its group lets it in anew"
                 }
                 State::OnlyDamaged => {
-                    "the only replica is damaged: keep this directory, and restore a backup into a new cluster"
+                    "the only replica is damaged: keep this directory; a backup or `eraftd salvage` brings its keys into a new cluster"
                 }
                 State::Contradicted => {
                     "the group's leader lacks what is committed here: see the log of this node"

@@ -3,6 +3,7 @@
 //! ```text
 //! flags, environment, file ─► config ─► settings (checked) ─► run ─► eraft::actors::node
 //! dev ─► plan (ports, folders) ─► certs ─► child × N (each `eraftd run …`) ─► ready
+//! salvage ─► eraft::actors::salvage ─► a dump file
 //! ```
 //!
 //! Results go to stdout, trouble goes once to stderr as `eraftd: …`, with exit code 2.
@@ -20,6 +21,7 @@ mod plan;
 mod ports;
 mod ready;
 mod run;
+mod salvage;
 mod settings;
 mod size;
 mod trouble;
@@ -51,19 +53,19 @@ struct Arguments {
 enum Command {
     Dev(dev::DevArguments),
     Run(Box<run::RunArguments>),
+    Salvage(salvage::SalvageArguments),
 }
 
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
+    let filter = arguments.log.as_deref().unwrap_or(log::DEFAULT);
     let done = match arguments.command {
-        Command::Dev(dev) => dev::run(dev, arguments.log.as_deref().unwrap_or(log::DEFAULT)),
-        Command::Run(run) => run::run(*run, arguments.log),
+        Command::Dev(dev) => dev::run(dev, filter).map(|()| ExitCode::SUCCESS),
+        Command::Run(run) => run::run(*run, arguments.log).map(|()| ExitCode::SUCCESS),
+        Command::Salvage(salvage) => salvage::run(&salvage, filter),
     };
-    match done {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(trouble) => {
-            trouble::say(&trouble.to_string());
-            ExitCode::from(2)
-        }
-    }
+    done.unwrap_or_else(|trouble| {
+        trouble::say(&trouble.to_string());
+        ExitCode::from(2)
+    })
 }

@@ -1,5 +1,6 @@
 //! All keys of a group as a dump file of Redis has them, bucket by bucket.
 
+use super::buckets::Ownership;
 use super::fault::{DamagedRow, Fault};
 use super::layout::{Held, data_key};
 use super::libraries::Functions;
@@ -8,10 +9,14 @@ use crate::database::split;
 use crate::ids::{Bucket, Epoch};
 use crate::kv::functions::HOME;
 use crate::kv::types::Out;
+use crate::rdb::Writer;
 use crate::rows::{Glance, Rows, bucket_prefix};
 use bytes::Bytes;
 use std::cell::Cell;
 use std::collections::BTreeMap;
+
+/// Bytes of a piece of a single bucket, about.
+const PIECE_BYTES: usize = 256 * 1024;
 
 /// Where the keys that are written may be cut into pieces.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -53,10 +58,7 @@ impl Machine {
         let mut out = Out::new(&mut some);
         out.ahead = ahead;
         if self.buckets.served(HOME).is_ok() {
-            // A machine that was opened to be read does not have them in memory.
-            let functions =
-                Functions::open(self.layout, rows).map_err(|_| DamagedRow("functions"))?;
-            functions.libraries.write(&mut out.writer);
+            out.writer.bytes = self.saved_libraries(rows)?;
         }
         for (bucket, state) in (0..).map(Bucket).zip(self.buckets.states()) {
             if !state.ownership.is_served() || state.keys == 0 {
@@ -68,35 +70,86 @@ impl Machine {
             if known.get(&bucket) == Some(&digest) {
                 continue;
             }
-            let layout = self.layout;
-            let from = bucket_prefix(layout.group, layout.generation, bucket, state.epoch);
-            let (to, mut done) = (layout.bucket_end(bucket, state.epoch), Ok(true));
-            rows.range(&from, &to, &mut |row, value| {
-                let value = Bytes::copy_from_slice(value);
-                cut.set(Cut::Value);
-                let written = self.save_key(
-                    rows,
-                    (bucket, state.epoch),
-                    (row, value),
-                    &mut database,
-                    &mut out,
-                );
-                cut.set(Cut::Keys);
-                done = written.map(|written| {
-                    saved.keys += u64::from(written);
-                    out.goes_on()
-                });
-                matches!(done, Ok(true))
-            });
-            match done {
-                Ok(true) => {}
-                Ok(false) => return Ok(None),
-                Err(Fault::Damaged(row)) => return Err(row),
-                Err(_) => return Err(DamagedRow("keys")),
+            saved.keys +=
+                self.save_keys(rows, (bucket, state.epoch), &mut database, &cut, &mut out)?;
+            if !out.goes_on() {
+                return Ok(None);
             }
         }
         let mut rest = out.writer.bytes;
         Ok(pass(&mut rest, Cut::End).then_some(saved))
+    }
+
+    /// The libraries of functions, written.
+    ///
+    /// # Errors
+    /// When their row is damaged.
+    pub fn saved_libraries(&self, rows: &impl Rows) -> Result<Vec<u8>, DamagedRow> {
+        // A machine that was opened to be read does not have them in memory.
+        let functions = Functions::open(self.layout, rows).map_err(|_| DamagedRow("functions"))?;
+        let mut writer = Writer::default();
+        functions.libraries.write(&mut writer);
+        Ok(writer.bytes)
+    }
+
+    /// The epoch of a bucket of which all keys are here: it is served, or another group has not accepted it yet.
+    #[must_use]
+    pub fn whole_epoch(&self, bucket: Bucket) -> Option<Epoch> {
+        let state = self.buckets.states().get(usize::from(bucket.0))?;
+        (state.ownership.is_served() || state.ownership == Ownership::Left).then_some(state.epoch)
+    }
+
+    /// Gives `pass` the keys of [such a bucket](Self::whole_epoch), in pieces, until it answers `false`; how many.
+    /// Expiries are told by the group's time.
+    ///
+    /// # Errors
+    /// When a row is damaged.
+    pub fn save_bucket(
+        &self,
+        rows: &impl Rows,
+        bucket: Bucket,
+        pass: &mut dyn FnMut(&[u8]) -> bool,
+    ) -> Result<u64, DamagedRow> {
+        let Some(epoch) = self.whole_epoch(bucket) else { return Ok(0) };
+        let mut some =
+            |bytes: &mut Vec<u8>| bytes.len() < PIECE_BYTES || pass(&std::mem::take(bytes));
+        let mut out = Out::new(&mut some);
+        let keys =
+            self.save_keys(rows, (bucket, epoch), &mut None, &Cell::new(Cut::Keys), &mut out)?;
+        if out.goes_on() {
+            let rest = out.writer.bytes;
+            pass(&rest);
+        }
+        Ok(keys)
+    }
+
+    /// Writes the keys of a bucket for as long as `out` goes on; how many.
+    fn save_keys(
+        &self,
+        rows: &impl Rows,
+        (bucket, epoch): (Bucket, Epoch),
+        database: &mut Option<u8>,
+        cut: &Cell<Cut>,
+        out: &mut Out<'_>,
+    ) -> Result<u64, DamagedRow> {
+        let from = bucket_prefix(self.layout.group, self.layout.generation, bucket, epoch);
+        let (mut keys, mut fault) = (0, None);
+        rows.range(&from, &self.layout.bucket_end(bucket, epoch), &mut |row, value| {
+            let value = Bytes::copy_from_slice(value);
+            cut.set(Cut::Value);
+            let written = self.save_key(rows, (bucket, epoch), (row, value), database, out);
+            cut.set(Cut::Keys);
+            match written {
+                Ok(is_written) => keys += u64::from(is_written),
+                Err(trouble) => fault = Some(trouble),
+            }
+            fault.is_none() && out.goes_on()
+        });
+        match fault {
+            None => Ok(keys),
+            Some(Fault::Damaged(row)) => Err(row),
+            Some(_) => Err(DamagedRow("keys")),
+        }
     }
 
     /// Writes a key, if it has not expired.

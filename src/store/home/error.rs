@@ -22,6 +22,11 @@ pub enum HomeError {
          disk, else give the node a directory of its own"
     )]
     Taken(PathBuf),
+    /// It was to be read, and has nothing.
+    #[error(
+        "{0} has no state; name a node's data directory, which has the folders `log` and `state`"
+    )]
+    NoState(PathBuf),
     /// Another process holds it.
     #[error("the data directory {0} is in use by another process; stop that one first")]
     InUse(PathBuf),

@@ -41,11 +41,9 @@ enum Stored {
 impl HomeIdentity {
     /// That of a directory, which gets one if it has none.
     pub(super) fn open(dir: &Path, node: NodeId) -> Result<Self, HomeError> {
+        Self::check_level(dir)?;
         let path = dir.to_owned();
         match read(&dir.join(NAME))? {
-            Some(Stored::WithLevel { feature_level: level, .. }) if level > LEVEL_NEWEST => {
-                Err(HomeError::Newer { path, level })
-            }
             Some(Stored::Bare(identity) | Stored::WithLevel { identity, .. }) => {
                 if identity.node != node {
                     return Err(HomeError::OtherNode { path, found: identity.node, wanted: node });
@@ -57,6 +55,16 @@ impl HomeIdentity {
                 write(dir, NAME, &identity)?;
                 Ok(identity)
             }
+        }
+    }
+
+    /// Refuses a directory that names a level which this program does not know.
+    pub(super) fn check_level(dir: &Path) -> Result<(), HomeError> {
+        match read(&dir.join(NAME)) {
+            Ok(Some(Stored::WithLevel { feature_level: level, .. })) if level > LEVEL_NEWEST => {
+                Err(HomeError::Newer { path: dir.to_owned(), level })
+            }
+            _ => Ok(()),
         }
     }
 

@@ -120,7 +120,7 @@ impl GroupActor {
             group = %self.seed.group,
             "the log is damaged or old, and this replica may have forgotten what it promised: it stays silent until \
              its group, by a majority without it, has removed it; then it begins anew and gets all data again. If it \
-             is the only replica, keep this directory, and restore a backup into a new cluster"
+             is the only replica, keep this directory: a backup or `eraftd salvage` brings its keys into a new cluster"
         );
         let board = &self.seed.board;
         board.belongs.store(false, Relaxed);

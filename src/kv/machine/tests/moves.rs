@@ -114,6 +114,28 @@ fn not_yet(key: &str) -> Reply {
 }
 
 #[test]
+fn at_each_step_the_later_epoch_of_a_bucket_has_its_keys() {
+    let (mut pair, bucket) = (Pair::new(), bucket_of(b"k"));
+    let check = |pair: &Pair, wanted: GroupId| {
+        let holder = [&pair.a, &pair.b].into_iter().max_by_key(|it| it.machine.whole_epoch(bucket));
+        let Replica { group, machine, rows, .. } = holder.unwrap();
+        assert_eq!((*group, machine.save_bucket(rows, bucket, &mut |_| true)), (wanted, Ok(1)));
+    };
+    pair.a.run(set("k", "1"));
+    let id = pair.begin(&bucket_ranges("k"));
+    check(&pair, A);
+    pair.copy_all(id);
+    let handoff = hand_off(&mut pair.a, &pair.b, id);
+    pair.copy_all(id);
+    check(&pair, A);
+    pair.b.step(&MoveRecord::Accept { id, handoff });
+    assert!(pair.a.machine.whole_epoch(bucket) < pair.b.machine.whole_epoch(bucket));
+    check(&pair, B);
+    pair.a.step(&MoveRecord::Forget { id });
+    assert_eq!(pair.a.machine.whole_epoch(bucket), None);
+}
+
+#[test]
 fn nothing_overtakes_a_transaction_that_waits_for_one_of_its_buckets() {
     let mut pair = Pair::new();
     let id = pair.begin(&Ranges::of(["c", "d", "a"].map(|key| bucket_of(key.as_bytes()))).unwrap());
