@@ -1,6 +1,8 @@
 //! `eraftctl verify`: replicas are the same while clients write, and one in which a row was changed is named.
 
 use crate::cluster::Cluster;
+use crate::gate;
+use crate::newcomer::{Newcomer, ran, wait_for_nodes};
 use crate::nodes::Nodes;
 use crate::outside;
 use crate::reply::Reply;
@@ -87,4 +89,13 @@ fn replicas_are_compared_while_clients_write_and_one_that_differs_is_named() {
     assert_eq!(differ.len(), 1, "{found:?}");
     assert_eq!((&differ[0]["different"], &differ[0]["is_clear"]), (&expected, &json!(true)));
     assert!(matches!(cluster.client(1).command(&["GET", KEY]), Reply::Bulk(_)));
+}
+
+#[test]
+fn a_replica_that_passes_the_entry_by_a_snapshot_is_compared_at_the_next() {
+    let cluster = Cluster::start_plain(gate::little());
+    let _fourth = Newcomer::start(&cluster, 4);
+    wait_for_nodes(&cluster, 4);
+    ran(&cluster, &["observer", "add", "1", "4"]);
+    assert_eq!(said(&verify(&cluster), 0)[0]["equal"], json!([1, 2, 3, 4]));
 }

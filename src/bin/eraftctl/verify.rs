@@ -21,6 +21,9 @@ const WORD: Duration = Duration::from_secs(5);
 const ANSWER: Duration = Duration::from_secs(5);
 const SILENT: &str = "it does not answer";
 const BEHIND: &str = "it has not come to the entry at which the others were read";
+const PASSED: &str = "it has passed the entry unread, by a restart or a snapshot";
+/// So often a group is compared at most, while a replica passes the entry.
+const ROUNDS_MAX: usize = 3;
 
 /// What was found of a group; `--json` prints a list of these.
 #[derive(Debug, PartialEq, Serialize)]
@@ -73,19 +76,36 @@ pub(crate) async fn run(reach: &Reach, only: Option<GroupId>) -> Result<Answer, 
     }
     let mut reports = Vec::new();
     for (group, info) in groups {
-        let name = getrandom::u64().map_err(|error| Trouble::new(error.to_string()))?;
-        let mut trouble = None;
-        if *group != GroupId::CONFIG {
-            match reach.client().await?.ask(&AdminRequest::Compare { group: *group, name }).await {
-                Ok(AdminResponse::Started) => {}
-                Ok(AdminResponse::Refused(why)) => return refused(reach, &why),
-                Ok(_) => trouble = Some("an answer that does not fit the question".to_owned()),
-                Err(error) => trouble = Some(error.to_string()),
+        let mut rounds = 0;
+        let found = loop {
+            rounds += 1;
+            let name = getrandom::u64().map_err(|error| Trouble::new(error.to_string()))?;
+            let mut trouble = None;
+            if *group != GroupId::CONFIG {
+                match reach
+                    .client()
+                    .await?
+                    .ask(&AdminRequest::Compare { group: *group, name })
+                    .await
+                {
+                    Ok(AdminResponse::Started) => {}
+                    Ok(AdminResponse::Refused(why)) => return refused(reach, &why),
+                    Ok(_) => trouble = Some("an answer that does not fit the question".to_owned()),
+                    Err(error) => trouble = Some(error.to_string()),
+                }
             }
-        }
-        let found = match trouble {
-            Some(why) => Some(info.replicas.iter().map(|node| (*node, Err(why.clone()))).collect()),
-            None => wait(reach, &mut addresses, (*group, name), info).await,
+            if let Some(why) = trouble {
+                break Some(info.replicas.iter().map(|node| (*node, Err(why.clone()))).collect());
+            }
+            let found = wait(reach, &mut addresses, (*group, name), info).await;
+            let passed =
+                found.iter().flatten().find(|(_, it)| it.as_ref().is_err_and(|why| why == PASSED));
+            match passed.filter(|_| rounds < ROUNDS_MAX) {
+                Some((node, _)) => {
+                    say(&format!("group {}: once more, for node {}: {PASSED}", group.0, node.0))
+                }
+                None => break found,
+            }
         };
         let Some(found) = found else {
             let why = "the config group is compared once all its nodes run a newer program";
@@ -128,7 +148,7 @@ async fn wait(
 ) -> Option<Found> {
     let (deadline, mut told) = (Instant::now() + reach.timeout, Instant::now());
     let mut left: Vec<NodeId> = info.replicas.iter().chain(&info.observers).copied().collect();
-    let (mut found, mut heard) = (Found::new(), BTreeSet::new());
+    let (mut found, mut heard, mut unread) = (Found::new(), BTreeSet::new(), BTreeSet::new());
     let one = Reach { timeout: ANSWER.min(reach.timeout), ..reach.clone() };
     loop {
         let is_last = Instant::now() + LOOK >= deadline;
@@ -137,6 +157,11 @@ async fn wait(
                 found.insert(node, Err(SILENT.into()));
                 continue;
             };
+            // Before the question: one that comes to the entry in between is being read.
+            let entry = found.values().flatten().map(|(index, _)| *index).next();
+            let is_beyond = entry.is_some()
+                && unread.contains(&node)
+                && applied(&one, address, group).await >= entry;
             let request = AdminRequest::Compared { group, name };
             let (done, waits_for) = match one.ask(address, &request).await {
                 Ok(AdminResponse::Compared(Comparison::Read { index, digest })) => {
@@ -147,9 +172,15 @@ async fn wait(
                 ) => (Some(Err(why)), ""),
                 Ok(AdminResponse::Compared(Comparison::Reading)) => (None, "it is still reading"),
                 Ok(_) if group == GroupId::CONFIG => return None,
+                Ok(_) if is_beyond => (Some(Err(PASSED.into())), ""),
                 Ok(_) => (None, BEHIND),
                 Err(_) => (None, SILENT),
             };
+            if waits_for == BEHIND {
+                unread.insert(node);
+            } else {
+                unread.remove(&node);
+            }
             if waits_for != SILENT {
                 heard.insert(node);
             } else if is_last && !heard.contains(&node) {
@@ -176,6 +207,14 @@ async fn wait(
         }
         sleep(LOOK).await;
     }
+}
+
+/// How far a node's replica of a group is, if it says.
+async fn applied(reach: &Reach, address: &str, group: GroupId) -> Option<Index> {
+    let Ok(AdminResponse::Status(status)) = reach.ask(address, &AdminRequest::Status).await else {
+        return None;
+    };
+    status.groups.iter().find(|one| one.group == group).map(|one| one.applied)
 }
 
 /// Those that were read at an earlier point than another.
