@@ -8,7 +8,7 @@ use eraft::report::goal::Goal;
 use eraft::shard::Table;
 use std::collections::BTreeSet;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout_at};
 
 /// Between two looks.
 pub(crate) const LOOK: Duration = Duration::from_millis(200);
@@ -24,26 +24,39 @@ pub(crate) async fn until(
     goal: &Goal,
     deadline: Instant,
 ) -> Result<(), Trouble> {
+    let mut left = None;
+    // With a dead node a look takes longer than a command may overrun its time.
+    let watched = timeout_at(deadline, watch(reach, client, goal, &mut left)).await;
+    watched.unwrap_or_else(|_| {
+        let left = left.map_or_else(String::new, |words| format!(": {words}"));
+        Err(Trouble::new(format!(
+            "not done after {} s, and going on{left}. `eraftctl query` and `eraftctl status` show how it \
+             stands; the same command with --wait and more --timeout waits on",
+            reach.timeout.as_secs_f32()
+        )))
+    })
+}
+
+/// Says how far it is, and keeps in `left` what was not so at the last look.
+async fn watch(
+    reach: &Reach,
+    client: &Client,
+    goal: &Goal,
+    left: &mut Option<String>,
+) -> Result<(), Trouble> {
     let (mut told, mut told_at, mut told_paused) = (String::new(), None::<Instant>, false);
     loop {
         let table = newest(client).await?;
-        let words = missing(reach, goal, &table).await?;
-        let Some(words) = words else { return Ok(()) };
-        if words != told && told_at.is_none_or(|at| at.elapsed() >= TELL) {
-            say(&words);
-            told.clone_from(&words);
+        *left = missing(reach, goal, &table).await?;
+        let Some(words) = left else { return Ok(()) };
+        if *words != told && told_at.is_none_or(|at| at.elapsed() >= TELL) {
+            say(words);
+            told.clone_from(words);
             told_at = Some(Instant::now());
         }
         if !told_paused && goal.is_paused(&table) {
             say("some of these moves are paused; `eraftctl resume` lets them go on");
             told_paused = true;
-        }
-        if Instant::now() + LOOK >= deadline {
-            return Err(Trouble::new(format!(
-                "not done after {} s, and going on: {words}. `eraftctl query` and `eraftctl status` show how it \
-                 stands; the same command with --wait and more --timeout waits on",
-                reach.timeout.as_secs_f32()
-            )));
         }
         sleep(LOOK).await;
     }
