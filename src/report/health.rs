@@ -74,9 +74,11 @@ impl<'a> Group<'a> {
 
     /// The nodes whose replicas vote, as who should know best says.
     fn voters(&self) -> &'a [NodeId] {
-        let newest = || self.replicas.values().max_by_key(|one| (one.term, one.applied)).copied();
+        // One that waits to be let in knows none.
+        let knowing = self.replicas.values().filter(|one| !one.voters.is_empty());
+        let newest = || knowing.max_by_key(|one| (one.term, one.applied)).copied();
         let known = self.leader().map(|(_, one)| one).or_else(newest);
-        known.map(|one| &*one.voters).filter(|voters| !voters.is_empty()).unwrap_or(self.wished)
+        known.map_or(self.wished, |one| &one.voters)
     }
 
     /// The nodes whose replicas vote and can take part in an election.
@@ -245,7 +247,10 @@ impl<'a> Health<'a> {
         };
         let has_failed =
             |node: &NodeId| group.replicas.get(node).is_some_and(|one| one.role == "failed");
-        if voters.iter().all(has_failed) && !voters.is_empty() {
+        if voters.is_empty() {
+            return format!("{what}: see the nodes' logs");
+        }
+        if voters.iter().all(has_failed) {
             return format!("{what}: it has failed on {}, see the log there", names(voters));
         }
         let step = match away.iter().all(has_failed) {

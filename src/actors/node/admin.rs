@@ -267,7 +267,7 @@ impl Admin {
         for (group, board) in shared.boards() {
             if board.forgotten.load(Relaxed) {
                 troubles.push(format!(
-                    "the log is damaged: the replica of {group} counts for nothing until its group has \
+                    "the log is damaged or old: the replica of {group} counts for nothing until its group has \
                      let it in anew"
                 ));
             }

@@ -257,3 +257,21 @@ fn who_runs_is_not_to_be_brought_back() {
     assert!(shown.contains("live): it has failed on nodes 1, 2, see the log there"), "{shown}");
     assert!(shown.contains("eraftctl recover"), "{shown}");
 }
+
+#[test]
+fn replicas_that_know_no_voters_do_not_say_who_is_missing() {
+    let mut said = whole();
+    let unborn = |voters: &[u32]| GroupStatus {
+        group: GroupId(1),
+        role: "follower".into(),
+        voters: voters.iter().copied().map(NodeId).collect(),
+        ..GroupStatus::default()
+    };
+    for (node, voters) in [(1, &[1, 4, 5][..]), (2, &[]), (3, &[])] {
+        status(&mut said, node).groups[1] = unborn(voters);
+    }
+    assert!(problems(&said)[0].contains("bring nodes 4, 5 back"), "{:?}", problems(&said));
+    status(&mut said, 1).groups[1] = unborn(&[]);
+    let shown = lines(&Health::new(None, &said).problems());
+    assert_eq!(shown[0], "group 1: has no living replica: see the nodes' logs");
+}
