@@ -18,7 +18,9 @@ use std::time::Duration;
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
     /// A file is missing or no good.
-    #[error("{0}. Certificates are made by `eraftctl cert init` and `eraftctl cert issue`")]
+    #[error(
+        "{0}. Certificates are made by `eraftctl cert init` and `eraftctl cert issue`, and must be readable by this user"
+    )]
     File(#[from] FileError),
     /// The certificate is somebody else's.
     #[error("{path} does not name {role}: issue one that does with `eraftctl cert issue`")]
