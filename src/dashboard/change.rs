@@ -5,8 +5,10 @@ use super::answer::{Answer, Refusal, document};
 use super::survey::Survey;
 use crate::ids::{GroupId, NodeId, TableVersion};
 use crate::net::message::{AdminRequest, AdminResponse, TableAnswer};
-use crate::report::{number, plan};
-use crate::shard::{Author, ConfigCommand, ConfigRefusal, ConfigReply, Pair, Placement, Table};
+use crate::report::{absence, number, plan};
+use crate::shard::{
+    Author, ConfigCommand, ConfigRefusal, ConfigReply, Pair, Placement, Table, stillborn,
+};
 use hyper::StatusCode;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -93,7 +95,7 @@ pub(super) async fn plan(survey: &Arc<Survey>, body: &[u8]) -> Answer {
 }
 
 /// Lets it happen.
-pub(super) async fn carry_out(survey: &Survey, body: &[u8], by: Author) -> Answer {
+pub(super) async fn carry_out(survey: &Arc<Survey>, body: &[u8], by: Author) -> Answer {
     let wish = read(body)?;
     if wish.planned_on.is_none() {
         return Err(Refusal::bad("planned_on is missing; /api/v1/plan tells it"));
@@ -126,7 +128,7 @@ fn read(body: &[u8]) -> Result<Wish, Refusal> {
 }
 
 async fn prepare(
-    survey: &Survey,
+    survey: &Arc<Survey>,
     wish: Wish,
     dry_run: bool,
 ) -> Result<(ConfigCommand, plan::Document), Refusal> {
@@ -138,6 +140,13 @@ async fn prepare(
     }
     let command = wish.action.command(planned_on)?;
     let after = before.after(&command).map_err(conflict)?;
+    if after.groups.len() > before.groups.len() {
+        let look = survey.look().await;
+        let is_away = |node| absence::is_away(node, &look.said);
+        if let Some(why) = stillborn(&command, (&before, &after), is_away) {
+            return Err(Refusal::new(StatusCode::CONFLICT, why));
+        }
+    }
     Ok((command, plan::Document::new(&before, &after, dry_run)))
 }
 

@@ -1,6 +1,7 @@
 //! What operators are told of a cluster, by `eraftctl` and by the dashboard alike: made from the config table
 //! and from what the nodes say of themselves. Nothing here asks anybody.
 
+pub mod absence;
 pub mod count;
 pub mod document;
 pub mod goal;

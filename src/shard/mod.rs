@@ -21,6 +21,7 @@ mod balance;
 mod bounds;
 mod change;
 mod edit;
+mod founding;
 mod level;
 mod machine;
 mod moves;
@@ -43,6 +44,7 @@ pub use change::{
     Author, ConfigCommand, ConfigPayload, ConfigQuery, ConfigReply, ConfigRequest, OwnerClaim,
     Placement, VersionSummary,
 };
+pub use founding::stillborn;
 pub use level::{LEVEL_NEWEST, PACKED_LEVEL, SETTINGS_LEVEL, protocol_of};
 pub use machine::{ApplyError, ConfigMachine, HISTORY_ROWS_MAX, OpenError, VERSIONS_KEPT};
 pub use moves::{MoveRules, Pair};

@@ -93,6 +93,26 @@ fn a_fourth_node_joins_takes_over_a_place_and_goes_for_good() {
 
 /// Its settings name no other node, and `init` would make a second cluster.
 #[test]
+fn what_is_placed_on_a_node_that_is_away_is_refused_or_told() {
+    let cluster = Cluster::start_plain(gate::little());
+    let mut fourth = Newcomer::start(&cluster, 4);
+    wait_for_nodes(&cluster, 4);
+    fourth.kill();
+    cluster.wait_for_status("nobody is connected to it", LIMIT, |status| {
+        status.nodes.iter().all(|node| !node.connected.contains(&4))
+    });
+    let said = |words: &[&str], code| {
+        let output = asked(&cluster, words);
+        assert_eq!(output.status.code(), Some(code), "{}", outside::text(&output));
+        outside::text(&output)
+    };
+    let refusal = said(&["group", "create", "3", "--replication", "1"], 2);
+    assert!(refusal.contains("no majority without node 4"), "{refusal}");
+    let late = said(&["--timeout", "5", "node", "drain", "3", "--wait"], 1);
+    assert!(late.contains("node 4: is away") && late.contains("not done after 5 s"), "{late}");
+}
+
+#[test]
 fn the_only_founder_finds_its_grown_cluster_with_an_empty_disk() {
     let mut cluster = Cluster::start_wide(gate::half(), 1, 1);
     write(&cluster, 1, 0..50);

@@ -30,6 +30,9 @@ pub(crate) struct Node {
     /// The version of its config table.
     #[serde(default)]
     pub(crate) table: Option<u64>,
+    /// The nodes that it is connected to.
+    #[serde(default)]
+    pub(crate) connected: Vec<u16>,
     /// What is wrong with who it is.
     #[serde(default)]
     pub(crate) troubles: Vec<String>,

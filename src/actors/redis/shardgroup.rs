@@ -5,7 +5,7 @@ use crate::actors::config;
 use crate::ids::{GroupId, NodeId, TableVersion};
 use crate::kv::parse::ServerCommand;
 use crate::kv::{Reply, ReplyError};
-use crate::shard::{BucketRange, ConfigCommand, ConfigReply, Placement, Table};
+use crate::shard::{BucketRange, ConfigCommand, ConfigReply, Placement, Table, stillborn};
 
 /// Asks the config group, and says OK when the table says so; the data moves after that.
 pub(super) async fn change(caller: &Caller, command: ServerCommand) -> Reply {
@@ -15,12 +15,23 @@ pub(super) async fn change(caller: &Caller, command: ServerCommand) -> Reply {
         Ok(command) => command,
         Err(why) => return ReplyError::err(why).into(),
     };
+    if let Some(why) = table.and_then(|table| without_majority(caller, command.clone(), table)) {
+        return ReplyError::err(why).into();
+    }
     match config::change_newest(&caller.router, caller.author(), command).await {
         Ok(ConfigReply::Changed(_) | ConfigReply::Unchanged(_)) => Reply::Ok,
         Ok(ConfigReply::Refused(refusal)) => ReplyError::err(refusal.to_string()).into(),
         Ok(_) => ReplyError::err("an unexpected answer").into(),
         Err(trouble) => ReplyError::err(trouble).into(),
     }
+}
+
+/// Why a group that this would make could not begin, as far as this node's connections tell.
+fn without_majority(caller: &Caller, mut command: ConfigCommand, table: &Table) -> Option<String> {
+    command.plan_on(table.version);
+    let (after, shared) = (table.after(&command).ok()?, caller.router.shared());
+    let connected = shared.peers.connected();
+    stillborn(&command, (table, &after), |node| node != shared.node && !connected.contains(&node))
 }
 
 fn command_of(command: ServerCommand, table: Option<&Table>) -> Result<ConfigCommand, String> {

@@ -14,9 +14,11 @@ use eraft::ids::{GroupId, NodeId, TableVersion};
 use eraft::net::message::{AdminRequest, AdminResponse, NodeStatus};
 use eraft::report::goal::Goal;
 use eraft::report::plan::Document;
-use eraft::report::said::everyone;
-use eraft::report::{count, room};
-use eraft::shard::{ConfigCommand, ConfigRefusal, ConfigReply, GroupInfo, NodeInfo, Pair, Table};
+use eraft::report::said::{Said, everyone};
+use eraft::report::{absence, count, room};
+use eraft::shard::{
+    ConfigCommand, ConfigRefusal, ConfigReply, GroupInfo, NodeInfo, Pair, Table, stillborn,
+};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -27,8 +29,8 @@ const ELECTED: Duration = Duration::from_secs(3);
 const PLANS_MAX: usize = 5;
 /// How long a dry run may count keys.
 const COUNT: Duration = Duration::from_secs(5);
-/// How long nodes are waited for to tell of their disks: one may be dead.
-const DISKS: Duration = Duration::from_secs(1);
+/// How long nodes are waited for to tell how they are: one may be dead.
+const SURVEY: Duration = Duration::from_secs(1);
 
 /// In the place of the version that a plan is made on, until it is made.
 const LATER: TableVersion = TableVersion(0);
@@ -208,7 +210,12 @@ async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answ
             Err(refusal) => return refused(reach, &refusal),
         };
         let mut document = Document::new(&before, &after, dry_run);
-        let warnings = disk_warnings(reach, &before, &after).await;
+        let said = survey(reach, &before, &after).await;
+        if let Some(why) = stillborn(&command, (&before, &after), |it| absence::is_away(it, &said))
+        {
+            return refused(reach, &why);
+        }
+        let warnings = warnings(&before, &after, &said);
         if dry_run {
             // A plan without numbers is a plan still.
             let _ =
@@ -240,17 +247,22 @@ async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answ
     Ok(Answer::Yes)
 }
 
-/// Where a change puts replicas without room, as far as the nodes tell at once. To be asked before it is sent: a
-/// replica may be gone a moment later.
-pub(crate) async fn disk_warnings(reach: &Reach, before: &Table, after: &Table) -> Vec<String> {
+/// What the nodes tell at once, if a change places replicas. To be asked before it is sent: a replica may be gone a
+/// moment later.
+pub(crate) async fn survey(reach: &Reach, before: &Table, after: &Table) -> Vec<Said> {
     let is_placed_anew = |(group, info): (_, &GroupInfo)| {
         before.groups.get(group).is_none_or(|was| was.replicas != info.replicas)
     };
     if !after.groups.iter().any(is_placed_anew) {
         return Vec::new();
     }
-    let deadline = Instant::now() + DISKS.min(reach.timeout / 4);
-    room::warnings(after, &reach.statuses(everyone(&reach.endpoints, after), deadline).await)
+    let deadline = Instant::now() + SURVEY.min(reach.timeout / 4);
+    reach.statuses(everyone(&reach.endpoints, after), deadline).await
+}
+
+/// Where it puts them on nodes that are away, or have no room.
+pub(crate) fn warnings(before: &Table, after: &Table, said: &[Said]) -> Vec<String> {
+    [absence::warnings(before, after, said), room::warnings(after, said)].concat()
 }
 
 fn print_document(reach: &Reach, document: &Document) -> Result<(), Trouble> {

@@ -22,7 +22,9 @@ pub(crate) async fn run(reach: &Reach, wished: Wished) -> Result<Answer, Trouble
     let client = reach.client().await?;
     let before = newest(&client).await?;
     let warnings = match before.after(&command) {
-        Ok(after) => change::disk_warnings(reach, &before, &after).await,
+        Ok(after) => {
+            change::warnings(&before, &after, &change::survey(reach, &before, &after).await)
+        }
         Err(_) => Vec::new(),
     };
     let (version, changed) = match change::send(&client, &command).await? {
