@@ -76,6 +76,9 @@ fn what_clients_do_is_counted_and_shown_without_passwords() {
         assert!(seen.ends_with(shown), "{seen}");
     }
     says(&mut client, "SLOWLOG GET 1", r#"["AUTH", "(redacted)", "(redacted)"]"#);
+    let mut brief = cluster.client(1);
+    says(&mut brief, "MONITOR", "+OK");
+    assert_eq!(brief.line("RESET").text(), "RESET");
     // Counting the keys for INFO is no hit.
     says(&mut client, "INFO keyspace", "keys=1");
     let info = client.line("INFO everything").text();

@@ -134,7 +134,9 @@ impl Connection {
     /// To monitors; as in Redis, not what administrators do.
     fn show(&self, found: Resolved, words: &[Bytes]) {
         let monitors = &self.shared.monitors;
-        if monitors.is_any() && !found.spec().is(flag::ADMIN) {
+        // A monitor that ends would take the line for its reply.
+        let ends = self.is_monitor && matches!(found.command.id, Name::Reset | Name::Quit);
+        if monitors.is_any() && !found.spec().is(flag::ADMIN) && !ends {
             monitors.show(
                 self.database(),
                 self.caller.entry.address,
