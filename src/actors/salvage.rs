@@ -4,13 +4,15 @@
 //! Each replica is as it was at one entry, but not all at one moment: two may both have a bucket that was moving.
 //! It is read from the one with the later epoch, so no key comes twice.
 
-use super::apply::stored_lives;
+use super::apply::stored_life;
 use super::supervision::guarded;
 use crate::ids::{Bucket, GroupId, Index};
 use crate::kv::Machine;
+use crate::rows::{RowGeneration, Rows, generation_prefix};
 use crate::store::home::Home;
 use crate::store::state::{FjallOptions, FjallStore, OpenError, StateStore, Viewed};
 use crate::time::UnixMillis;
+use std::collections::BTreeSet;
 use std::path::Path;
 
 /// See the module's first lines.
@@ -18,11 +20,11 @@ pub struct Salvage {
     machines: Vec<(GroupId, Machine)>,
     rows: Viewed,
     store: FjallStore,
+    troubles: Vec<String>,
 }
 
 impl Salvage {
-    /// Opens the replicas of these groups; of all, if none is named. One that cannot be read is left out, and the
-    /// log says so.
+    /// Opens the replicas of these groups; of all, if none is named. One that cannot be read is left out.
     ///
     /// # Errors
     /// In words for a person: it is no data directory, is in use, or has nothing to read.
@@ -37,29 +39,34 @@ impl Salvage {
             }
             error @ OpenError::Io { .. } => error.to_string(),
         })?;
-        let mut salvage = Self { machines: Vec::new(), rows: Viewed::new(store.view()), store };
-        let lives = salvage.read(|_, rows| stored_lives(rows))?;
-        let is_wanted = |group| groups.is_empty() || groups.contains(&group);
-        for (group, life) in lives {
-            if group == GroupId::CONFIG || !is_wanted(group) {
-                continue;
-            }
-            let open = |_: &_, rows: &_| {
-                Machine::open_to_read(group, life, rows).map_err(|error| error.to_string())
-            };
-            match salvage.read(open) {
-                Ok(machine) => salvage.machines.extend(machine.map(|machine| (group, machine))),
-                Err(why) => tracing::error!(%group, "the replica is left out: {why}"),
+        let cut =
+            store.journal_cut().map(|_| "the state's journal was cut where it is torn or damaged");
+        let troubles = Vec::from_iter(cut.map(str::to_owned));
+        let mut salvage =
+            Self { machines: Vec::new(), rows: Viewed::new(store.view()), store, troubles };
+        let wanted = match groups {
+            [] => salvage.read(|_, rows| Ok(data_groups(rows))),
+            named => Ok(named.iter().copied().collect()),
+        };
+        for group in wanted.map_err(|why| format!("{why}; name the groups with --group"))? {
+            match salvage.read(|_, rows| open_machine(group, rows)) {
+                Ok(Some(machine)) => salvage.machines.push((group, machine)),
+                Ok(None) if groups.is_empty() => {}
+                Ok(None) => return Err(format!("{} has no keys of {group}", dir.display())),
+                Err(why) => salvage.troubles.push(format!("{group} is left out: {why}")),
             }
         }
-        let is_there = |group| salvage.machines.iter().any(|(known, _)| *known == group);
-        match groups.iter().find(|group| !is_there(**group)) {
-            Some(group) => Err(format!("{} has no keys of {group} to read", dir.display())),
-            None if salvage.machines.is_empty() => {
-                Err(format!("{} has no replica of a data group to read", dir.display()))
-            }
-            None => Ok(salvage),
+        if salvage.machines.is_empty() {
+            let why = salvage.troubles.iter().map(|why| format!("; {why}")).collect::<String>();
+            return Err(format!("{} has no replica of a data group to read{why}", dir.display()));
         }
+        Ok(salvage)
+    }
+
+    /// What is missing apart from single buckets, a sentence each.
+    #[must_use]
+    pub fn troubles(&self) -> &[String] {
+        &self.troubles
     }
 
     /// Each group, with the last entry that its state has and the time of that.
@@ -67,16 +74,21 @@ impl Salvage {
         self.machines.iter().map(|(group, machine)| (*group, machine.applied(), machine.time()))
     }
 
-    /// The libraries of functions, as a dump file has them. Every group has all.
-    ///
-    /// # Errors
-    /// When they cannot be read.
-    pub fn libraries(&mut self) -> Result<Vec<u8>, String> {
-        self.read(|machines, rows| {
-            let newest = machines.iter().map(|(_, machine)| machine).max_by_key(|it| it.time());
-            let written = newest.map(|machine| machine.saved_libraries(rows)).transpose();
-            written.map(Option::unwrap_or_default).map_err(|row| row.to_string())
-        })
+    /// The newest libraries of functions, as a dump file has them: a group without buckets may have older ones.
+    pub fn libraries(&mut self) -> Vec<u8> {
+        let mut newest = (0, Vec::new());
+        for at in 0..self.machines.len() {
+            let read = |machines: &[(GroupId, Machine)], rows: &_| {
+                machines[at].1.saved_libraries(rows).map_err(|row| row.to_string())
+            };
+            match self.read(read) {
+                Ok(found) => newest = newest.max(found),
+                Err(why) => {
+                    self.troubles.push(format!("the functions of {}: {why}", self.machines[at].0))
+                }
+            }
+        }
+        newest.1
     }
 
     /// The group from which a bucket is read, if any has it.
@@ -117,4 +129,25 @@ impl Salvage {
 fn holder(machines: &[(GroupId, Machine)], bucket: Bucket) -> Option<&(GroupId, Machine)> {
     let epochs = machines.iter().filter_map(|one| Some((one.1.whole_epoch(bucket)?, one)));
     epochs.max_by_key(|(epoch, _)| *epoch).map(|(_, one)| one)
+}
+
+/// Those that have any row.
+fn data_groups(rows: &Viewed) -> BTreeSet<GroupId> {
+    let after = |group: &GroupId| {
+        let (from, mut found) = (GroupId(group.0.checked_add(1)?), None);
+        rows.range(&generation_prefix(from, RowGeneration(0)), &[u8::MAX; 4], &mut |key, _| {
+            found = key.first_chunk().map(|bytes| GroupId(u32::from_be_bytes(*bytes)));
+            false
+        });
+        found
+    };
+    std::iter::successors(after(&GroupId::CONFIG), after).collect()
+}
+
+/// Not of a replica that waits for its data: on a founder's disk it has its first buckets, without a key.
+fn open_machine(group: GroupId, rows: &Viewed) -> Result<Option<Machine>, String> {
+    let life = stored_life(group, rows)?.filter(|_| group != GroupId::CONFIG);
+    let Some(life) = life else { return Ok(None) };
+    let machine = Machine::open_to_read(group, life, rows).map_err(|error| error.to_string())?;
+    Ok(machine.filter(|machine| machine.applied() > Index(0)))
 }

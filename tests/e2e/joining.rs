@@ -91,7 +91,6 @@ fn a_fourth_node_joins_takes_over_a_place_and_goes_for_good() {
     );
 }
 
-/// Its settings name no other node, and `init` would make a second cluster.
 #[test]
 fn what_is_placed_on_a_node_that_is_away_is_refused_or_told() {
     let cluster = Cluster::start_plain(gate::little());
@@ -112,6 +111,7 @@ fn what_is_placed_on_a_node_that_is_away_is_refused_or_told() {
     assert!(late.contains("node 4: is away") && late.contains("not done after 5 s"), "{late}");
 }
 
+/// Its settings name no other node, and `init` would make a second cluster.
 #[test]
 fn the_only_founder_finds_its_grown_cluster_with_an_empty_disk() {
     let mut cluster = Cluster::start_wide(gate::half(), 1, 1);

@@ -13,6 +13,7 @@ use serde_json::Value;
 use crate::cluster::{Cluster, PROGRAM};
 use crate::dumps::{fill, send};
 use crate::gate;
+use crate::newcomer::ran;
 use crate::outside::{self, text};
 use crate::reply::Reply;
 use crate::saved::assert_all_same;
@@ -42,7 +43,9 @@ fn all_keys_and_functions_come_into_another_cluster_without_a_log() {
     fill(&mut ours, 6);
     let library = "#!lua name=l\nredis.register_function('seven', function() return 7 end)";
     assert!(!ours.command(&["FUNCTION", "LOAD", library]).is_error());
-    cluster.wait_until_whole(LIMIT);
+    // The group that has applied something last has no functions. And each replica has come to all this.
+    ran(&cluster, &["--timeout", "60", "group", "create", "3", "--wait"]);
+    ran(&cluster, &["--timeout", "60", "verify"]);
     let folder = tempfile::tempdir().expect("a temporary folder");
     let [all, part] = ["all", "part"].map(|name| folder.path().join(name));
     let data = cluster.folder.join("node-1/data");

@@ -46,22 +46,12 @@ pub(super) fn control(group: GroupId, rows: &impl Rows) -> Result<Option<Control
         .map_err(|error| format!("the control row of {group} is damaged: {error}"))
 }
 
-/// The groups that have a state in these rows, each with the life that is it.
-pub(in crate::actors) fn stored_lives(
+/// The life of a group's rows that is its state, if it has one.
+pub(in crate::actors) fn stored_life(
+    group: GroupId,
     rows: &impl Rows,
-) -> Result<Vec<(GroupId, RowGeneration)>, String> {
-    let (mut lives, mut next) = (Vec::new(), Some(GroupId(0)));
-    while let Some(from) = next {
-        let mut found = None;
-        rows.range(&generation_prefix(from, RowGeneration(0)), &[0xff; 4], &mut |key, _| {
-            found = key.first_chunk().map(|bytes| GroupId(u32::from_be_bytes(*bytes)));
-            false
-        });
-        let Some(group) = found else { break };
-        lives.extend(control(group, rows)?.map(|it| (group, RowGeneration(it.generation))));
-        next = group.0.checked_add(1).map(GroupId);
-    }
-    Ok(lives)
+) -> Result<Option<RowGeneration>, String> {
+    Ok(control(group, rows)?.map(|control| RowGeneration(control.generation)))
 }
 
 /// The newest life, not before `live`, that any row of the group belongs to.

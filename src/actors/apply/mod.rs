@@ -24,6 +24,6 @@ pub use command::{
 };
 pub use inboxes::ApplyInboxes;
 pub use live::{Forgotten, Live};
-pub(super) use machine::stored_lives;
+pub(super) use machine::stored_life;
 pub use publication::{Publication, Withheld};
 pub use thread::{ApplyInbox, ApplyThread};

@@ -33,7 +33,7 @@ const WORD: Duration = Duration::from_secs(5);
 ///   eraftd salvage copy saved.rdb
 ///   eraftctl import saved.rdb       (into a new cluster)
 ///
-/// Exit code 0: all buckets are in the file. 1: some are not, and are named. 2: there is no file.
+/// Exit code 0: it has all buckets, or all of these groups. 1: it says what is missing. 2: no file.
 #[derive(Debug, clap::Args)]
 #[command(verbatim_doc_comment)]
 pub(crate) struct SalvageArguments {
@@ -62,10 +62,11 @@ struct Replica {
 #[derive(Default, Serialize)]
 struct Document {
     groups: BTreeMap<GroupId, Replica>,
-    /// Buckets that no replica here has.
+    /// Buckets that none of these has.
     elsewhere: Option<Ranges>,
     unreadable: Option<Ranges>,
-    are_functions_unreadable: bool,
+    /// What else is missing.
+    troubles: Vec<String>,
 }
 
 pub(crate) fn run(arguments: &SalvageArguments, filter: &str) -> Result<ExitCode, Trouble> {
@@ -81,7 +82,7 @@ pub(crate) fn run(arguments: &SalvageArguments, filter: &str) -> Result<ExitCode
     })?;
     document.elsewhere.take_if(|_| !arguments.group.is_empty());
     let text = match arguments.json {
-        true => serde_json::to_string_pretty(&document).expect("numbers and flags"),
+        true => serde_json::to_string_pretty(&document).expect("numbers and texts"),
         false => document.lines().join("\n"),
     };
     // The file is there, whoever listens.
@@ -95,10 +96,8 @@ fn write(salvage: &mut Salvage, file: &File) -> io::Result<Document> {
         let replica = Replica { entry: entry.0, time: time.0, buckets: 0, keys: 0 };
         document.groups.insert(group, replica);
     }
-    match salvage.libraries() {
-        Ok(libraries) => dump.add(&libraries)?,
-        Err(_) => document.are_functions_unreadable = true,
-    }
+    dump.add(&salvage.libraries())?;
+    document.troubles = salvage.troubles().to_vec();
     let (mut elsewhere, mut unreadable, mut told) = (Vec::new(), Vec::new(), Instant::now());
     for bucket in (0..BUCKETS).map(Bucket) {
         let replica = salvage.group_of(bucket).and_then(|group| document.groups.get_mut(&group));
@@ -136,23 +135,20 @@ fn write(salvage: &mut Salvage, file: &File) -> io::Result<Document> {
 
 impl Document {
     fn is_whole(&self) -> bool {
-        self.elsewhere.is_none() && self.unreadable.is_none() && !self.are_functions_unreadable
+        self.elsewhere.is_none() && self.unreadable.is_none() && self.troubles.is_empty()
     }
 
     fn lines(&self) -> Vec<String> {
-        let groups = self.groups.iter().filter(|(_, replica)| replica.buckets > 0);
-        let groups = groups.map(|(group, Replica { entry, time, buckets, keys })| {
+        let groups = self.groups.iter().map(|(group, Replica { entry, time, buckets, keys })| {
             let time = utc(*time);
             format!("{group}: {keys} keys in {buckets} buckets, as of entry {entry}, {time} UTC")
         });
         let missing =
-            [(&self.elsewhere, "no replica here has them"), (&self.unreadable, "damaged")];
+            [(&self.elsewhere, "in no replica that was read"), (&self.unreadable, "damaged")];
         let missing = missing.into_iter().filter_map(|(buckets, why)| {
             let buckets = buckets.as_ref()?;
             Some(format!("missing ({why}): {} of the buckets, {buckets}", buckets.count()))
         });
-        let functions =
-            self.are_functions_unreadable.then(|| "missing (damaged): functions".into());
-        groups.chain(missing).chain(functions).collect()
+        groups.chain(self.troubles.iter().cloned()).chain(missing).collect()
     }
 }

@@ -58,7 +58,7 @@ impl Machine {
         let mut out = Out::new(&mut some);
         out.ahead = ahead;
         if self.buckets.served(HOME).is_ok() {
-            out.writer.bytes = self.saved_libraries(rows)?;
+            out.writer.bytes = self.saved_libraries(rows)?.1;
         }
         for (bucket, state) in (0..).map(Bucket).zip(self.buckets.states()) {
             if !state.ownership.is_served() || state.keys == 0 {
@@ -80,16 +80,16 @@ impl Machine {
         Ok(pass(&mut rest, Cut::End).then_some(saved))
     }
 
-    /// The libraries of functions, written.
+    /// The version of the libraries of functions, and they, written.
     ///
     /// # Errors
     /// When their row is damaged.
-    pub fn saved_libraries(&self, rows: &impl Rows) -> Result<Vec<u8>, DamagedRow> {
+    pub fn saved_libraries(&self, rows: &impl Rows) -> Result<(u64, Vec<u8>), DamagedRow> {
         // A machine that was opened to be read does not have them in memory.
         let functions = Functions::open(self.layout, rows).map_err(|_| DamagedRow("functions"))?;
         let mut writer = Writer::default();
         functions.libraries.write(&mut writer);
-        Ok(writer.bytes)
+        Ok((functions.libraries.version, writer.bytes))
     }
 
     /// The epoch of a bucket of which all keys are here: it is served, or another group has not accepted it yet.
