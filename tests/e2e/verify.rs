@@ -98,4 +98,6 @@ fn a_replica_that_passes_the_entry_by_a_snapshot_is_compared_at_the_next() {
     wait_for_nodes(&cluster, 4);
     ran(&cluster, &["observer", "add", "1", "4"]);
     assert_eq!(said(&verify(&cluster), 0)[0]["equal"], json!([1, 2, 3, 4]));
+    let refusal = outside::text(&cluster.ctl(&["leader", "transfer", "1", "4"]));
+    assert!(refusal.contains("only observes"), "{refusal}");
 }

@@ -12,6 +12,8 @@ use tokio::time::{Instant, sleep, timeout};
 
 /// Between two looks at who leads.
 const LOOK: Duration = Duration::from_millis(50);
+/// What the last look has at least: without time it would find that nobody answers.
+const ANSWER: Duration = Duration::from_millis(200);
 /// After this a transfer that has not happened is asked for again.
 const AGAIN: Duration = Duration::from_millis(1_500);
 
@@ -21,7 +23,7 @@ pub(crate) async fn transfer(reach: &Reach, group: GroupId, to: NodeId) -> Resul
     let mut asked: Option<Instant> = None;
     let (mut nodes, mut complete) = (reach.endpoints.clone(), false);
     loop {
-        let said = reach.statuses(nodes.clone(), deadline).await;
+        let said = reach.statuses(nodes.clone(), deadline.max(Instant::now() + ANSWER)).await;
         if !complete && (answered(&said, to).is_err() || leader(&said, group).is_none()) {
             // They may be nodes that were not named. Without the config group those have to do.
             complete = true;
@@ -44,6 +46,12 @@ pub(crate) async fn transfer(reach: &Reach, group: GroupId, to: NodeId) -> Resul
             return Err(Trouble::new(format!(
                 "the replica on node {} has failed; its log says why",
                 to.0
+            )));
+        }
+        if own.role == "observer" {
+            return Err(Trouble::new(format!(
+                "node {} only observes group {}; `eraftctl query` lists its replicas",
+                to.0, group.0
             )));
         }
         let leader = leader(&said, group);

@@ -72,13 +72,19 @@ impl Reach {
 
     /// A client of all nodes that are known, and that are a cluster.
     pub(crate) async fn client(&self) -> Result<Client, Trouble> {
-        let client = self.client_from(0).await?;
-        // Nodes without a cluster would let everything wait until the time is over.
-        match client.ask(&AdminRequest::Status).await? {
-            AdminResponse::Status(status) if status.cluster.is_none() => {
-                Err(Trouble::new(format!("node {} {NO_CLUSTER}", status.node.0)))
+        let mut first = 0;
+        loop {
+            let client = self.client_from(first).await?;
+            first += 1;
+            // A node without a cluster would let everything wait until the time is over.
+            match client.ask(&AdminRequest::Status).await? {
+                AdminResponse::Status(status) if status.cluster.is_none() => {
+                    if first >= self.endpoints.len() {
+                        return Err(Trouble::new(format!("node {} {NO_CLUSTER}", status.node.0)));
+                    }
+                }
+                _ => return Ok(client),
             }
-            _ => Ok(client),
         }
     }
 
