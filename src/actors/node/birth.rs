@@ -9,7 +9,7 @@ use super::host::Host;
 use crate::actors::poller::{Poller, PollerMessage};
 use crate::actors::shared::Shared;
 use crate::actors::threads::LogHandle;
-use crate::ids::{ClusterId, NodeId};
+use crate::ids::{ClusterId, NodeId, TableVersion};
 use crate::net::message::{Identity, PeerMessage};
 use crate::shard::{Founder, InitPlan, NodeInfo, ReplicatedLimits, Table};
 use crate::store::home::Home;
@@ -104,8 +104,13 @@ impl Birthplace {
         data_groups: u32,
         replication: Option<u32>,
     ) -> Result<(ClusterId, bool), String> {
+        // Its config group has decided something, so it is there, whatever has become of the founders.
+        let running = self.shared.routing().filter(|it| it.table().version > TableVersion(1));
+        let running = running.map(|routing| (routing.table().cluster, true));
         if self.founders.is_empty() {
-            return Err("this node was started to join a cluster (--join), not to found one".into());
+            return running.ok_or(
+                "this node was started to join a cluster (--join), not to found one".into(),
+            );
         }
         if let Some(dialler) = self.shared.life.dialler().filter(|_| self.home.cluster().is_none())
         {
@@ -116,7 +121,10 @@ impl Birthplace {
         }
         let others: Vec<NodeId> =
             self.founders.iter().copied().filter(|node| *node != self.shared.node).collect();
-        let mut identities = self.ask(&others, &PeerMessage::Identify, |_| true).await?;
+        let mut identities = match self.ask(&others, &PeerMessage::Identify, |_| true).await {
+            Ok(identities) => identities,
+            Err(silence) => return running.ok_or(silence),
+        };
         identities.insert(self.shared.node, self.identity());
         let mut plans: Vec<InitPlan> = identities.values().filter_map(|i| i.plan.clone()).collect();
         plans.dedup();
