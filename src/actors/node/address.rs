@@ -53,7 +53,8 @@ pub(super) async fn tell(
                 Err(Trouble::Again(why) | Trouble::Final(why)) if why != told => {
                     tracing::warn!(
                         address,
-                        "the cluster does not know this node's new address: {why}"
+                        "the cluster does not know this node's new address: {why}. If most nodes have moved, name \
+                         all in --cluster"
                     );
                     told = why;
                 }
