@@ -4,6 +4,7 @@
 use std::time::{Duration, Instant};
 
 use crate::cluster::Cluster;
+use crate::ctl;
 use crate::gate;
 use crate::membership::{everything_is_there, write};
 use crate::newcomer::{LIMIT, Newcomer, asked, ran, wait_for_nodes};
@@ -137,5 +138,41 @@ fn the_only_founder_finds_its_grown_cluster_with_an_empty_disk() {
         assert!(Instant::now() < deadline, "it is never well\n{}", cluster.node_logs());
         std::thread::sleep(Duration::from_millis(100));
     }
+    everything_is_there(&cluster, 1, "w", 50);
+}
+
+#[test]
+fn one_start_with_an_empty_directory_does_not_bar_an_only_replica() {
+    let mut cluster = Cluster::start_wide(gate::little(), 1, 1);
+    write(&cluster, 1, 0..50);
+    let others = [2, 3].map(|id| Newcomer::start(&cluster, id));
+    wait_for_nodes(&cluster, 3);
+    for node in ["2", "3"] {
+        ran(&cluster, &["--timeout", "60", "replica", "add", "0", node, "--wait"]);
+    }
+    let [data, away] = ["data", "away"].map(|name| cluster.folder.join("node-1").join(name));
+    cluster.kill(1);
+    let certs = cluster.folder.join("certs");
+    let at_second = |words: &[&str]| {
+        let reach =
+            ["--certs", certs.to_str().expect("a plain name"), "--endpoint", &others[0].plain()];
+        outside::text(&ctl::run(&[&reach, words].concat()))
+    };
+    assert!(at_second(&["init"]).contains("exists already"));
+
+    std::fs::rename(&data, &away).expect("it can be moved");
+    cluster.revive(1);
+    let has_said = |words| others.iter().any(|node| node.log().contains(words));
+    let deadline = Instant::now() + LIMIT;
+    while !has_said("which is not taken") {
+        assert!(Instant::now() < deadline && !has_said("it is taken back"), "{}", others[0].log());
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    cluster.kill(1);
+    std::fs::remove_dir_all(&data)
+        .and_then(|()| std::fs::rename(&away, &data))
+        .expect("it is back");
+    cluster.revive(1);
+    eventually("it listens", || Client::connect(&cluster.plain(1)).is_ok());
     everything_is_there(&cluster, 1, "w", 50);
 }

@@ -246,7 +246,8 @@ impl Admin {
         match shared.kinship(shared.node, disk) {
             Kinship::Stranger => troubles.push(
                 "its disk is not the one that belongs to the cluster: it counts for nothing until the \
-                 cluster has taken it back"
+                 cluster has taken it back, for which each of its groups needs a majority without it. If the old \
+                 disk is still there, start it with that"
                     .into(),
             ),
             Kinship::Unknown | Kinship::Peer if !shared.is_dismissed() => {}
