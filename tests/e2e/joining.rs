@@ -168,6 +168,8 @@ fn one_start_with_an_empty_directory_does_not_bar_an_only_replica() {
         assert!(Instant::now() < deadline && !has_said("it is taken back"), "{}", others[0].log());
         std::thread::sleep(Duration::from_millis(100));
     }
+    // The groups are being asked again, and will answer because of the old disk.
+    std::thread::sleep(Duration::from_millis(1_500));
     cluster.kill(1);
     std::fs::remove_dir_all(&data)
         .and_then(|()| std::fs::rename(&away, &data))
@@ -175,4 +177,6 @@ fn one_start_with_an_empty_directory_does_not_bar_an_only_replica() {
     cluster.revive(1);
     eventually("it listens", || Client::connect(&cluster.plain(1)).is_ok());
     everything_is_there(&cluster, 1, "w", 50);
+    std::thread::sleep(Duration::from_secs(2));
+    assert!(!has_said("it is taken back"));
 }

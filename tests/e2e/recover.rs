@@ -200,12 +200,11 @@ fn nodes_that_run_with_empty_disks_are_not_in_the_way() {
         let others = report(&cluster, 1)["others"].clone();
         others.as_array().is_some_and(|all| all.iter().all(|one| one["connected"] == true))
     });
-    goes_on(&cluster, 0);
+    (0..=2).for_each(|group| goes_on(&cluster, group));
     cluster.wait_for_status("their disks are taken", Duration::from_secs(60), |status| {
         status.nodes.len() == usize::from(NODES)
             && status.nodes.iter().all(|node| node.troubles.is_empty())
     });
-    goes_on(&cluster, 1);
 }
 
 /// Waits until a new leader answers.

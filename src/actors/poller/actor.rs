@@ -82,6 +82,8 @@ pub(crate) struct Poller {
     /// Replicas that were not told yet what the newest table wishes.
     wishes: BTreeSet<GroupId>,
     restarts: Restarts,
+    /// The log has said that this disk is new.
+    has_enlisted: bool,
 }
 
 impl Poller {
@@ -101,6 +103,7 @@ impl Poller {
                 steps: 0,
                 wishes: BTreeSet::new(),
                 restarts: Restarts::default(),
+                has_enlisted: false,
             }
         })
     }
@@ -239,10 +242,12 @@ impl Poller {
                 let _ = shared.try_send(group, GroupMessage::LeftBehind(era, None));
             }
             Step::Enlist => {
-                tracing::warn!(
-                    "this data directory is new, but the cluster knows this node by another disk: it counts \
-                     for nothing until the cluster has taken this one for it"
-                );
+                if !std::mem::replace(&mut self.has_enlisted, true) {
+                    tracing::warn!(
+                        "this data directory is new, but the cluster knows this node by another disk: it counts \
+                         for nothing until the cluster has taken this one for it"
+                    );
+                }
                 let enlist = PeerMessage::Enlist(self.seed.info.clone());
                 for peer in connected {
                     // Lost: it is said again.

@@ -1,16 +1,14 @@
 //! What a node brings to the config group by itself. One errand of each kind is on its way at most; one that
 //! fails is not repeated here, but asked for again as long as there is a reason for it.
 
+use super::hearings::Hearings;
 use crate::actors::config;
 use crate::actors::identity::Kinship;
 use crate::actors::levels;
 use crate::actors::node::Host;
-use crate::actors::router::{Mode, Router, Target};
+use crate::actors::router::Router;
 use crate::actors::shared::Shared;
 use crate::ids::{GroupId, NodeId, TableVersion};
-use crate::kv::Command;
-use crate::net::message::{Ask, Outcome, Work};
-use crate::raft::quorum::majority;
 use crate::shard::{
     Author, ConfigCommand, ConfigQuery, ConfigReply, ConfigRequest, InitPlan, LEVEL_NEWEST,
     NodeInfo, Recovery, Table, TableStamp,
@@ -48,9 +46,9 @@ pub(super) struct Errands {
     info: NodeInfo,
     /// The config group has heard that.
     is_info_told: Rc<Cell<bool>>,
+    hearings: Hearings,
     telling: Kind,
     adopting: Kind,
-    doubting: Kind,
     preferring: Kind,
     raising: Kind,
     mending: Kind,
@@ -68,9 +66,9 @@ impl Errands {
             tables,
             info,
             is_info_told: Rc::default(),
+            hearings: Hearings::default(),
             telling: Kind::default(),
             adopting: Kind::default(),
-            doubting: Kind::default(),
             preferring: Kind::default(),
             raising: Kind::default(),
             mending: Kind::default(),
@@ -134,26 +132,19 @@ impl Errands {
         from_newer.or(Some(ConfigCommand::Recover { group: GroupId::CONFIG, from, recovery }))
     }
 
-    /// As a node that leads the config group: a node has another disk now. That bars the old one, which may only not
-    /// be mounted: so not while a group needs it.
+    /// As a node that leads the config group: a node has another disk now.
     pub(super) fn adopt(&self, node: NodeId, info: NodeInfo) {
         let disk = info.incarnation;
-        if !self.leads_config() || self.shared.kinship(node, disk) != Kinship::Stranger {
+        if !self.leads_config()
+            || self.shared.kinship(node, disk) != Kinship::Stranger
+            || !self.hearings.allow(&self.router, node, disk)
+        {
             return;
         }
         let command = ConfigCommand::AdoptDisk { node, info };
         let request = ConfigRequest { by: Author::Node(node), command };
-        let (router, doubtful) = (self.router.clone(), self.may_need(node));
-        // One that has to wait holds up no other.
-        let kind = if doubtful.is_empty() { &self.adopting } else { &self.doubting };
-        kind.send(async move {
-            if let Some(group) = first_silent(&router, doubtful).await {
-                return tracing::warn!(
-                    %node, %group,
-                    "the node has a new disk, which is not taken: the group has no majority without the old one. \
-                     Start the node with that; if it is lost, see docs/recovery.md"
-                );
-            }
+        let router = self.router.clone();
+        self.adopting.send(async move {
             tracing::warn!(%node, %disk, "the node has lost its disk: it is taken back with a new one");
             match config::change(&router, &request).await {
                 Ok(ConfigReply::Refused(refusal)) => {
@@ -163,22 +154,6 @@ impl Errands {
                 Err(trouble) => tracing::info!(%node, "not taken back yet: {trouble}"),
             }
         });
-    }
-
-    /// The data groups of a node of whose replicas too few others are connected. The table is only a wish.
-    fn may_need(&self, node: NodeId) -> Vec<GroupId> {
-        let shared = &self.shared;
-        let Some(routing) = shared.routing() else { return Vec::new() };
-        let is_there =
-            |it: &&NodeId| **it == shared.node || shared.kinship_of(**it) == Kinship::Peer;
-        let its =
-            routing.table().groups.iter().filter(|(group, info)| {
-                **group != GroupId::CONFIG && info.replicas.contains(&node)
-            });
-        let thin = its.filter(|(_, info)| {
-            info.replicas.iter().filter(is_there).count() < majority(info.replicas.len())
-        });
-        thin.map(|(group, _)| *group).collect()
     }
 
     /// Lets the table say that a lead is to stay here.
@@ -228,16 +203,4 @@ impl Errands {
             }
         });
     }
-}
-
-/// The first of these groups that does not answer a read in time.
-async fn first_silent(router: &Router, groups: Vec<GroupId>) -> Option<GroupId> {
-    for group in groups {
-        let read = Work::Keys(vec![Ask { command: Command::DbSize, session: None }]);
-        let settled = router.submit([(Target::Group(group), read)], Mode::Anywhere).await;
-        if !settled.iter().all(|one| matches!(one.outcome, Outcome::Done(_))) {
-            return Some(group);
-        }
-    }
-    None
 }

@@ -4,6 +4,7 @@
 mod actor;
 mod errands;
 pub mod follow;
+mod hearings;
 mod herald;
 mod kept;
 mod replicas;
