@@ -3,6 +3,8 @@
 
 use std::time::{Duration, Instant};
 
+use serde_json::json;
+
 use crate::cluster::Cluster;
 use crate::ctl;
 use crate::gate;
@@ -11,6 +13,7 @@ use crate::newcomer::{LIMIT, Newcomer, asked, ran, wait_for_nodes};
 use crate::outside;
 use crate::resp::Client;
 use crate::talk::{eventually, says};
+use crate::web::post;
 
 #[test]
 fn a_fourth_node_joins_takes_over_a_place_and_goes_for_good() {
@@ -110,6 +113,38 @@ fn what_is_placed_on_a_node_that_is_away_is_refused_or_told() {
     assert!(refusal.contains("no majority without node 4"), "{refusal}");
     let late = said(&["--timeout", "5", "node", "drain", "3", "--wait"], 1);
     assert!(late.contains("node 4: is away") && late.contains("not done after 5 s"), "{late}");
+}
+
+#[test]
+fn neither_redis_port_nor_http_make_a_group_on_a_node_that_is_away() {
+    let cluster = Cluster::start_wide(gate::little(), 1, 1);
+    let mut second = Newcomer::start(&cluster, 2);
+    wait_for_nodes(&cluster, 2);
+    second.kill();
+    cluster.wait_for_status("nobody is connected to it", LIMIT, |status| {
+        status.nodes.iter().all(|node| node.connected.is_empty())
+    });
+    let why = "no majority without node 2";
+    says(&mut cluster.client(1), "SHARDGROUP JOIN 3", why);
+    let plan = format!("http://{}/api/v1/plan", cluster.http(1));
+    let (status, refusal) = post(&plan, &json!({ "action": "join", "group": 3 }), &[]);
+    assert!(status == 409 && refusal.to_string().contains(why), "{status} {refusal}");
+}
+
+#[test]
+fn eraftctl_passes_over_a_node_that_has_not_joined_yet() {
+    let cluster = Cluster::start_plain(gate::little());
+    // The one that a newcomer asks.
+    cluster.kill(1);
+    let blank = Newcomer::start(&cluster, 4);
+    let certs = cluster.folder.join("certs");
+    let certs = certs.to_str().expect("a plain name");
+    let query = |nodes: &str| ctl::run(&["--certs", certs, "--endpoint", nodes, "query"]);
+    eventually("it says that it has none", || {
+        outside::text(&query(&blank.plain())).contains("node 4 belongs to no cluster")
+    });
+    let both = query(&format!("{},{}", blank.plain(), cluster.plain(2)));
+    assert!(both.status.success(), "{}", outside::text(&both));
 }
 
 /// Its settings name no other node, and `init` would make a second cluster.
