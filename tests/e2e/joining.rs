@@ -1,15 +1,14 @@
-//! Nodes that come and go while the cluster runs: a fourth one asks to be taken in, holds replicas, is emptied, and
-//! is gone for good.
+//! Nodes that come and go while the cluster runs: they ask to be taken in, are away, come back with an empty disk,
+//! or are gone for good.
 
 use std::time::{Duration, Instant};
 
 use serde_json::json;
 
 use crate::cluster::Cluster;
-use crate::ctl;
 use crate::gate;
 use crate::membership::{everything_is_there, write};
-use crate::newcomer::{LIMIT, Newcomer, asked, ran, wait_for_nodes};
+use crate::newcomer::{LIMIT, Newcomer, asked, asked_at, ran, wait_for_nodes};
 use crate::outside;
 use crate::resp::Client;
 use crate::talk::{eventually, says};
@@ -137,9 +136,7 @@ fn eraftctl_passes_over_a_node_that_has_not_joined_yet() {
     // The one that a newcomer asks.
     cluster.kill(1);
     let blank = Newcomer::start(&cluster, 4);
-    let certs = cluster.folder.join("certs");
-    let certs = certs.to_str().expect("a plain name");
-    let query = |nodes: &str| ctl::run(&["--certs", certs, "--endpoint", nodes, "query"]);
+    let query = |nodes: &str| asked_at(&cluster, nodes, &["query"]);
     eventually("it says that it has none", || {
         outside::text(&query(&blank.plain())).contains("node 4 belongs to no cluster")
     });
@@ -187,13 +184,8 @@ fn one_start_with_an_empty_directory_does_not_bar_an_only_replica() {
     }
     let [data, away] = ["data", "away"].map(|name| cluster.folder.join("node-1").join(name));
     cluster.kill(1);
-    let certs = cluster.folder.join("certs");
-    let at_second = |words: &[&str]| {
-        let reach =
-            ["--certs", certs.to_str().expect("a plain name"), "--endpoint", &others[0].plain()];
-        outside::text(&ctl::run(&[&reach, words].concat()))
-    };
-    assert!(at_second(&["init"]).contains("exists already"));
+    let init = asked_at(&cluster, &others[0].plain(), &["init"]);
+    assert!(outside::text(&init).contains("exists already"));
 
     std::fs::rename(&data, &away).expect("it can be moved");
     cluster.revive(1);

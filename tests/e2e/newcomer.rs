@@ -102,14 +102,16 @@ impl Drop for Newcomer {
     }
 }
 
-/// `eraftctl` that is told one node and finds the others.
-pub(crate) fn asked(nodes: &Nodes, args: &[&str]) -> Output {
+/// `eraftctl` that is told these addresses.
+pub(crate) fn asked_at(nodes: &Nodes, endpoints: &str, args: &[&str]) -> Output {
     let certs = nodes.folder.join("certs");
     let certs = certs.to_str().expect("a plain name");
-    let address = nodes.plain(1);
-    let mut all = vec!["--endpoint", &address, "--certs", certs, "--json"];
-    all.extend(args);
-    ctl::run(&all)
+    ctl::run(&[&["--endpoint", endpoints, "--certs", certs], args].concat())
+}
+
+/// `eraftctl --json` that is told one node and finds the others.
+pub(crate) fn asked(nodes: &Nodes, args: &[&str]) -> Output {
+    asked_at(nodes, &nodes.plain(1), &[&["--json"], args].concat())
 }
 
 /// The same, which must work.
