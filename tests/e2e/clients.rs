@@ -82,6 +82,12 @@ fn one_that_is_named_is_reached_at_any_node() {
     assert!(by_id.closed() && by_address.closed());
 
     operator.line("CLIENT KILL TYPE normal");
-    says(&mut operator, "CLIENT KILL USER default", ":0");
+    says(&mut spared, "PING", "PONG");
+
+    says(&mut operator, "ACL SETUSER leaked on >secret +@all", "OK");
+    let mut intruders = [1, 2, 3].map(|node| cluster.client(node));
+    intruders.iter_mut().for_each(|client| says(client, "AUTH leaked secret", "OK"));
+    says(&mut operator, "CLIENT KILL USER leaked", ":3");
+    assert!(intruders.iter_mut().all(Client::closed));
     says(&mut spared, "PING", "PONG");
 }

@@ -1,10 +1,12 @@
 //! CLIENT LIST, KILL and UNBLOCK. The plain port lists the connections of all nodes: programs look there for their
 //! workers, and Karton deletes the queues of those that it does not find.
 //!
-//! What is listed can be ended by its id or address. A kill by type or user stays at its node: that is how one is emptied.
+//! What is listed can be ended by its id, address or user: the last is how a leaked password is revoked. A kill by type
+//! or local address stays at its node: that is how one is emptied.
 
 use super::caller::Caller;
 use super::registry::Registry;
+use super::roll::Listed;
 use crate::actors::rounds::{Round, await_peers};
 use crate::kv::parse::{ClientFilter, ClientType, KillFilter};
 use crate::net::message::{OfClients, Tally};
@@ -27,12 +29,11 @@ pub(super) async fn list(caller: &Caller, filter: &ClientFilter) -> String {
     };
     // First, so that thousands who wait hold no text.
     let others = match speaks_for_all(caller) && !are_here {
-        true => registry.roll.call(lines_of_others(caller)).await,
+        true => registry.roll.call(of_others(caller)).await,
         false => Arc::default(),
     };
-    let mut text = registry.list(|entry| is_wanted(entry.id, entry.about().kind()));
-    let fits = |line: &&String| id_and_kind(line).is_some_and(|(id, kind)| is_wanted(id, kind));
-    text.extend(others.iter().filter(fits).map(String::as_str));
+    let mut text = registry.list(|entry| is_wanted(entry.id, entry.kind()));
+    text.extend(others.iter().filter(|it| is_wanted(it.id, it.kind)).map(|it| it.line.as_str()));
     text
 }
 
@@ -40,10 +41,12 @@ pub(super) async fn list(caller: &Caller, filter: &ClientFilter) -> String {
 pub(super) async fn kill(caller: &Caller, filter: KillFilter) -> u64 {
     let killed = caller.port.registry.kill(caller.entry.id, &filter) as u64;
     let names_one = filter.id.is_some() || filter.address.is_some();
-    if killed > 0 || !names_one || !speaks_for_all(caller) {
+    let names_user = filter.user.is_some() && filter.local_address.is_none();
+    let goes_on = if names_one { killed == 0 } else { names_user };
+    if !goes_on || !speaks_for_all(caller) {
         return killed;
     }
-    ask(caller, OfClients::Kill(filter)).await.iter().map(Tally::sum).sum()
+    killed + ask(caller, OfClients::Kill(filter)).await.iter().map(Tally::sum).sum::<u64>()
 }
 
 /// Whether it waited.
@@ -77,7 +80,7 @@ async fn ask(caller: &Caller, question: OfClients) -> Vec<Tally> {
     Round::of_clients(&shared, question).finish().await
 }
 
-async fn lines_of_others(caller: &Caller) -> Vec<String> {
+async fn of_others(caller: &Caller) -> Vec<Listed> {
     let shared = caller.router.shared();
     let asked = shared.peers.connected();
     let mut tallies = ask(caller, OfClients::List).await;
@@ -85,18 +88,20 @@ async fn lines_of_others(caller: &Caller) -> Vec<String> {
     if asked.into_iter().any(|node| !shared.peers.is_connected(node)) {
         tallies = ask(caller, OfClients::List).await;
     }
-    let nodes = tallies.into_iter().flat_map(|tally| match tally {
+    let lines = tallies.into_iter().flat_map(|tally| match tally {
         Tally::Names(lines) => lines,
         Tally::Numbers(_) => Vec::new(),
     });
-    let mut lines = Vec::from_iter(nodes.map(|line| String::from_utf8_lossy(&line).into_owned()));
-    lines.sort_by_cached_key(|line| id_and_kind(line).map(|(id, _)| id));
-    lines
+    let mut all = Vec::from_iter(lines.filter_map(|line| listed(&line)));
+    all.sort_by_key(|it| it.id);
+    all
 }
 
-/// Of a line. The path of a socket may hold anything, but nothing behind the flags holds a blank.
-fn id_and_kind(line: &str) -> Option<(u64, ClientType)> {
+/// The path of a socket may hold anything, but nothing behind the flags holds a blank.
+fn listed(line: &[u8]) -> Option<Listed> {
+    let line = String::from_utf8_lossy(line).into_owned();
     let id = line.strip_prefix("id=")?.split(' ').next()?.parse().ok()?;
     let flags = line.rsplit_once(" flags=")?.1.split(' ').next()?;
-    Some((id, if flags.contains('P') { ClientType::PubSub } else { ClientType::Normal }))
+    let kind = if flags.contains('P') { ClientType::PubSub } else { ClientType::Normal };
+    Some(Listed { id, kind, line })
 }

@@ -2,7 +2,7 @@
 
 use super::about::About;
 use crate::actors::ear::Ear;
-use crate::kv::parse::Resolved;
+use crate::kv::parse::{ClientType, Resolved};
 use crate::lock::locked;
 use crate::net::resp::RespVersion;
 use crate::net::socket::End;
@@ -131,6 +131,10 @@ impl Entry {
 
     pub(super) fn about(&self) -> About {
         locked(&self.about).clone()
+    }
+
+    pub(super) fn kind(&self) -> ClientType {
+        locked(&self.about).kind()
     }
 
     pub(super) fn change(&self, change: impl FnOnce(&mut About)) {

@@ -276,7 +276,7 @@ impl Registry {
         };
         let connections = self.connections();
         let fitting = connections.all.values().filter(|entry| {
-            filter.kind.is_none_or(|kind| kind == entry.about().kind())
+            filter.kind.is_none_or(|kind| kind == entry.kind())
                 && filter.user.as_ref().is_none_or(|user| *user == entry.about().user)
                 && filter.id.is_none_or(|id| id == entry.id)
                 && is(&filter.address, &entry.address)

@@ -3,11 +3,20 @@
 //!
 //! Must hold: one is under way at a time, and nobody gets one that began before he asked.
 
+use crate::kv::parse::ClientType;
 use crate::lock::locked;
 use std::sync::{Arc, Mutex};
 use tokio::sync::OnceCell;
 
-type Lines = Arc<[String]>;
+/// A connection of another node.
+#[derive(Debug)]
+pub(super) struct Listed {
+    pub id: u64,
+    pub kind: ClientType,
+    pub line: String,
+}
+
+type Lines = Arc<[Listed]>;
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
@@ -18,7 +27,7 @@ pub(super) struct Roll {
 
 impl Roll {
     /// What `lines` gives, or that of another who waits.
-    pub(super) async fn call(&self, lines: impl Future<Output = Vec<String>>) -> Lines {
+    pub(super) async fn call(&self, lines: impl Future<Output = Vec<Listed>>) -> Lines {
         let next = locked(&self.next).clone();
         let call = async {
             let _alone = self.under_way.lock().await;
@@ -36,15 +45,15 @@ mod tests {
     #[tokio::test]
     async fn those_who_come_during_a_call_share_the_next() {
         let roll = Roll::default();
-        let call = async |name: &str| {
+        let call = async |id| {
             let lines = async {
                 tokio::task::yield_now().await;
-                vec![name.to_owned()]
+                vec![Listed { id, kind: ClientType::Normal, line: String::new() }]
             };
-            roll.call(lines).await.concat()
+            roll.call(lines).await[0].id
         };
-        let together = tokio::join!(biased; call("a"), call("b"), call("c"));
-        assert_eq!(together, ("a".into(), "b".into(), "b".into()));
-        assert_eq!(call("d").await, "d");
+        let together = tokio::join!(biased; call(1), call(2), call(3));
+        assert_eq!(together, (1, 2, 2));
+        assert_eq!(call(4).await, 4);
     }
 }
