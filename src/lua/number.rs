@@ -14,7 +14,7 @@ const SHOWN_DIGITS: usize = 14;
 /// [`parse`] for a script that runs.
 pub(super) fn parse_for(meter: &Meter, text: &[u8]) -> Option<f64> {
     // `luaO_str2d` reads a string of C, such as one that SETRANGE has padded.
-    let end = text.iter().take(TEXT_BYTES_MAX).position(|byte| *byte == 0);
+    let end = memchr::memchr(0, &text[..text.len().min(TEXT_BYTES_MAX)]);
     let text = end.filter(|_| meter.follows_lua()).map_or(text, |end| &text[..end]);
     let number = parse(text);
     if (QUICK_DIGITS + 1..=TEXT_BYTES_MAX).contains(&text.len()) {

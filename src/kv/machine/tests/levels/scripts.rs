@@ -206,6 +206,7 @@ fn corners_of_the_libraries_are_as_in_redis() {
         ("tostring((pcall(xpcall, error, error)))", "false", "true"),
         ("tostring((pcall(redis.log, '2', 'x')))", "false", "true"),
         ("tostring((pcall(redis.setresp, '3')))", "false", "true"),
+        ("tostring((pcall(redis.set_repl, '3')))", "false", "true"),
     ] {
         let script = format!("return {text}");
         let at = |level| Replica::new().run_at(level, &parsed(&["EVAL", &script, "0"]));
