@@ -24,6 +24,7 @@ fn a_socket_serves_as_the_plain_port_does_and_outlasts_a_crash() {
         let output = outside::run(command.args(["-s", name]).args(line.split(' ')), LIMIT);
         String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned()
     };
+    assert_eq!(cluster.printed().matches(&format!("  socket {name}\n")).count(), 1);
     assert_eq!(mode(&path), 0o600);
     assert_eq!(ask("-n 3 INCR visits").trim(), "1");
     let mut other = cluster.client(2);

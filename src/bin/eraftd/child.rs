@@ -43,6 +43,13 @@ pub(crate) struct Passed {
     pub(crate) log: String,
 }
 
+impl Passed {
+    /// The Unix socket on which this node serves.
+    pub(crate) fn socket_of(&self, node: u32) -> Option<&Path> {
+        self.redis_socket.as_deref().filter(|_| node == 1)
+    }
+}
+
 /// See the module's first lines.
 #[derive(Debug)]
 pub(crate) struct Node {
@@ -192,7 +199,7 @@ fn spawn(dir: &Path, whole: &Plan, node: &DevNode, passed: &Passed) -> Result<Ch
     if let Some(rate) = passed.snapshot_rate {
         command.args(["--snapshot-rate", &rate.to_string()]);
     }
-    if let Some(path) = passed.redis_socket.as_ref().filter(|_| node.id == 1) {
+    if let Some(path) = passed.socket_of(node.id) {
         command.arg("--redis-socket").arg(path);
     }
     command.spawn().map_err(|error| Trouble::file("start", &program, error))

@@ -261,15 +261,17 @@ impl Dev {
 
     fn introduce(&self, node: &Node) {
         let plan = &node.plan;
+        let socket = self.passed.socket_of(plan.id).map(|it| format!("  socket {}", it.display()));
         tell(&format!(
-            "node {}  redis {}  cluster {}  http http://{}  quic {}/udp  pid {}  log {}",
+            "node {}  redis {}  cluster {}  http http://{}  quic {}/udp  pid {}  log {}{}",
             plan.id,
             plan.redis,
             plan.cluster,
             plan.http,
             plan.quic,
             node.pid().unwrap_or_default(),
-            plan.log(&self.dir).display()
+            plan.log(&self.dir).display(),
+            socket.unwrap_or_default()
         ));
     }
 
