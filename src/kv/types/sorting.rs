@@ -117,10 +117,10 @@ struct Order<'a> {
 
 /// An element with what it is sorted by.
 #[derive(Clone)]
-struct Sorted {
-    element: Bytes,
+struct Sorted<T = Bytes> {
+    element: T,
     score: f64,
-    text: Option<Bytes>,
+    text: Option<T>,
     /// Where it stood: equal ones keep their order.
     place: u64,
     by_text: bool,
@@ -138,20 +138,19 @@ impl Order<'_> {
         self.by.map_or(Ok(Some(element.clone())), |by| looked_up(keys, by, element, home))
     }
 
-    fn sorted(self, element: Bytes, text: Option<Bytes>, place: u64) -> Result<Sorted, Fault> {
-        let Self { by_text, down, .. } = self;
+    fn score(self, text: Option<&Bytes>) -> Result<f64, ReplyError> {
         let refusal = || ReplyError::err("One or more scores can't be converted into double");
-        let score = match &text {
-            Some(text) if !by_text && !text.is_empty() => {
-                number::float(text).ok_or_else(refusal)?
-            }
-            _ => 0.0,
-        };
+        let number = text.filter(|text| !self.by_text && !text.is_empty());
+        number.map_or(Ok(0.0), |text| number::float(text).ok_or_else(refusal))
+    }
+
+    fn sorted(self, element: Bytes, text: Option<Bytes>, place: u64) -> Result<Sorted, Fault> {
+        let (Self { by_text, down, .. }, score) = (self, self.score(text.as_ref())?);
         Ok(Sorted { element, score, text, place, by_text, down })
     }
 }
 
-impl Ord for Sorted {
+impl<T: Ord> Ord for Sorted<T> {
     fn cmp(&self, other: &Self) -> Ordering {
         let order = if self.by_text {
             self.text.cmp(&other.text)
@@ -163,19 +162,19 @@ impl Ord for Sorted {
     }
 }
 
-impl PartialOrd for Sorted {
+impl<T: Ord> PartialOrd for Sorted<T> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Sorted {
+impl<T: Ord> PartialEq for Sorted<T> {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Sorted {}
+impl<T: Ord> Eq for Sorted<T> {}
 
 fn sort(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let request = Request::parse(words)?;
@@ -195,32 +194,32 @@ fn sort(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
     let most_bytes = keys.open(&words[1])?.1.room();
     if let Some(order) = request.order(kind) {
         let room = if is_strict { most_bytes } else { usize::MAX };
-        elements = sorted(keys, elements, order, home, room)?;
+        arrange(keys, &mut elements, order, home, room)?;
     } else if request.down && !is_window && (is_strict || kind == Some(Kind::SortedSet)) {
         elements.reverse();
     }
     let (from, most) = if is_window { (0, usize::MAX) } else { request.window() };
-    let chosen = elements.into_iter().skip(from).take(most);
-    let (mut found, mut bytes) = (Vec::new(), 0);
-    for element in chosen {
-        if request.get.is_empty() {
-            found.push(Some(element));
-        } else {
-            for pattern in &request.get {
-                let value = looked_up(keys, pattern, &element, home)?;
-                bytes += each + value.as_ref().map_or(0, Bytes::len);
-                found.push(value);
-                if is_strict && bytes > most_bytes {
-                    break;
-                }
+    let mut chosen = elements.into_iter().skip(from).take(most);
+    let (mut values, mut bytes) = (Vec::new(), 0);
+    while !request.get.is_empty()
+        && let Some(element) = chosen.next()
+    {
+        for pattern in &request.get {
+            let value = looked_up(keys, pattern, &element, home)?;
+            bytes += each + value.as_ref().map_or(0, Bytes::len);
+            values.push(value);
+            if is_strict && bytes > most_bytes {
+                break;
             }
         }
         if bytes > most_bytes {
             return Err(ReplyError::reply_too_large().into());
         }
     }
+    // One of the two is empty.
+    let found = chosen.map(Some).chain(values);
     if let Some(target) = request.store {
-        return store(keys, target, &found);
+        return store(keys, target, found);
     }
     let (_, ground) = keys.open(&words[1])?;
     let mut replies = Gathered::new(ground);
@@ -375,22 +374,44 @@ fn read(
     Ok((elements, bytes))
 }
 
-fn sorted(
+/// Sorts them where they are: there may be four million, on every replica, and again at its next start.
+fn arrange(
     keys: &mut dyn Keys,
-    elements: Vec<Bytes>,
+    elements: &mut [Bytes],
     order: Order<'_>,
     home: u8,
     mut room: usize,
-) -> Result<Vec<Bytes>, Fault> {
-    let mut all = Vec::with_capacity(elements.len());
-    for (place, element) in (0..).zip(elements) {
-        let text = order.text_of(keys, &element, home)?;
+) -> Result<(), Fault> {
+    let Order { by, by_text, down } = order;
+    let (mut ranks, mut texts) = (Vec::with_capacity(elements.len()), Vec::new());
+    for (place, element) in elements.iter().enumerate() {
+        let text = order.text_of(keys, element, home)?;
         let bytes = text.as_ref().map_or(0, Bytes::len);
         room = room.checked_sub(bytes).ok_or_else(ReplyError::reply_too_large)?;
-        all.push(order.sorted(element, text, place)?);
+        ranks.push((order.score(text.as_ref())?, place));
+        if by.is_some() && by_text {
+            texts.push(text);
+        }
     }
-    all.sort_unstable();
-    Ok(all.into_iter().map(|one| one.element).collect())
+    let sorted = |&(score, place): &(f64, usize)| {
+        let element = &elements[place];
+        let text = texts.get(place).map_or(Some(element), Option::as_ref);
+        Sorted { element, score, text, place: place as u64, by_text, down }
+    };
+    ranks.sort_unstable_by_key(sorted);
+    // Along each cycle of the permutation; what is in its place names that.
+    for first in 0..ranks.len() {
+        let mut at = first;
+        loop {
+            let from = std::mem::replace(&mut ranks[at].1, at);
+            if from == first {
+                break;
+            }
+            elements.swap(at, from);
+            at = from;
+        }
+    }
+    Ok(())
 }
 
 /// What a pattern says of an element: `#` is the element itself, `weight_*` the string at a key with its name,
@@ -434,14 +455,19 @@ fn looked_up(
     }
 }
 
-fn store(keys: &mut dyn Keys, target: &Bytes, found: &[Option<Bytes>]) -> Answer {
+fn store(
+    keys: &mut dyn Keys,
+    target: &Bytes,
+    found: impl Iterator<Item = Option<Bytes>>,
+) -> Answer {
     let (entry, ground) = keys.open(target)?;
     let mut list = Collection::new(Kind::List);
     let mut writer = list.writer(ground);
     for (at, value) in (0..).zip(found) {
         writer.insert(at, value.as_deref().unwrap_or_default())?;
     }
-    let value = (!found.is_empty()).then(|| Value::Collection(Box::new(list)));
+    let length = list.len();
+    let value = (length > 0).then(|| Value::Collection(Box::new(list)));
     entry.store(value, ground, (Class::List, "sortstore"));
-    Ok(count(found.len() as u64))
+    Ok(count(length))
 }
