@@ -238,7 +238,14 @@ async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answ
         if !reach.json {
             print(document.text())?;
         }
-        wait::until(reach, &client, &goal, deadline).await?;
+        let again = match command {
+            // Without the id it would make one more, and no group can be removed.
+            ConfigCommand::CreateGroup { group, .. } => {
+                format!("`eraftctl group create {}`", group.0)
+            }
+            _ => "the same command".to_owned(),
+        };
+        wait::until(reach, &client, &goal, deadline, &again).await?;
         if !reach.json {
             return print("done").map(|()| Answer::Yes);
         }

@@ -15,6 +15,9 @@ use tokio::time::{Instant, sleep, timeout};
 const PAUSE: Duration = Duration::from_secs(1);
 /// Time enough for the first election and one entry.
 const RAISING: Duration = Duration::from_secs(10);
+/// Nodes that are restarted before that leave it to a person.
+const NOT_RAISED: &str =
+    "the feature level is still the first; `eraftctl upgrade` raises it, or says why not";
 
 #[derive(Serialize)]
 struct Document {
@@ -60,6 +63,10 @@ async fn attempt(reach: &Reach, init: &Init) -> Result<Answer, Trouble> {
         };
         if !existed {
             spread_level(reach, &endpoint.address).await;
+        } else if let Ok(Some(table)) = timeout(PAUSE, table(reach, &endpoint.address)).await
+            && table.feature_level == 1
+        {
+            say(NOT_RAISED);
         }
         if reach.json {
             print_json(&Document { cluster, existed })?;
@@ -80,20 +87,22 @@ async fn attempt(reach: &Reach, init: &Init) -> Result<Answer, Trouble> {
 async fn spread_level(reach: &Reach, address: &str) {
     match timeout(RAISING.min(reach.timeout), raised(reach, address)).await {
         Ok(table) => _ = timeout(PAUSE, heard(reach, everyone(&reach.endpoints, &table))).await,
-        // Nodes that are restarted before that leave it to a person.
-        Err(_) => say(
-            "the feature level is still the first; `eraftctl upgrade` raises it, or says why not",
-        ),
+        Err(_) => say(NOT_RAISED),
     }
 }
 
 async fn raised(reach: &Reach, address: &str) -> Box<Table> {
     loop {
-        match reach.ask(address, &AdminRequest::Table(None)).await {
-            Ok(AdminResponse::Table(TableAnswer::Found(table))) if table.feature_level > 1 => {
-                return table;
-            }
+        match table(reach, address).await {
+            Some(table) if table.feature_level > 1 => return table,
             _ => sleep(PAUSE / 20).await,
         }
+    }
+}
+
+async fn table(reach: &Reach, address: &str) -> Option<Box<Table>> {
+    match reach.ask(address, &AdminRequest::Table(None)).await {
+        Ok(AdminResponse::Table(TableAnswer::Found(table))) => Some(table),
+        _ => None,
     }
 }

@@ -17,12 +17,13 @@ const TELL: Duration = Duration::from_secs(1);
 /// How long all nodes together may take to say how they are.
 const STATUS: Duration = Duration::from_secs(2);
 
-/// Returns when all of it is so.
+/// Returns when all of it is so. `again` says how to wait on.
 pub(crate) async fn until(
     reach: &Reach,
     client: &Client,
     goal: &Goal,
     deadline: Instant,
+    again: &str,
 ) -> Result<(), Trouble> {
     let mut left = None;
     // With a dead node a look takes longer than a command may overrun its time.
@@ -31,7 +32,7 @@ pub(crate) async fn until(
         let left = left.map_or_else(String::new, |words| format!(": {words}"));
         Err(Trouble::new(format!(
             "not done after {} s, and going on{left}. `eraftctl query` and `eraftctl status` show how it \
-             stands; the same command with --wait and more --timeout waits on",
+             stands; {again} with --wait and more --timeout waits on",
             reach.timeout.as_secs_f32()
         )))
     })
