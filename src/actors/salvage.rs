@@ -1,26 +1,33 @@
-//! Reads the keys in the data directory of a node that does not run (`eraftd salvage`): from the state alone, so
-//! without a log, a majority or a cluster.
+//! Reads the keys in the data directory of a node that does not run (`eraftd salvage`): from its state and what
+//! is left of its log, without a majority or a cluster.
 //!
 //! Each replica is as it was at one entry, but not all at one moment: two may both have a bucket that was moving.
 //! It is read from the one with the later epoch, so no key comes twice.
 
+mod replay;
+
 use super::apply::stored_life;
 use super::supervision::guarded;
-use crate::ids::{Bucket, GroupId, Index};
+use crate::ids::{Bucket, ClusterId, GroupId, Index, Term};
 use crate::kv::Machine;
 use crate::rows::{RowGeneration, Rows, generation_prefix};
-use crate::store::home::Home;
-use crate::store::state::{FjallOptions, FjallStore, OpenError, StateStore, Viewed};
+use crate::store::disk::RealDisk;
+use crate::store::home::{Home, HomeIdentity};
+use crate::store::state::{FjallOptions, FjallStore, OpenError, Overlay};
+use crate::store::wal::{LogIdentity, Remains};
 use crate::time::UnixMillis;
 use std::collections::BTreeSet;
 use std::path::Path;
+use std::sync::Arc;
 
 /// See the module's first lines.
 pub struct Salvage {
     machines: Vec<(GroupId, Machine)>,
-    rows: Viewed,
-    store: FjallStore,
+    /// Never frozen, so nothing is written.
+    rows: Overlay,
+    log: Option<Remains<RealDisk>>,
     troubles: Vec<String>,
+    doubts: Vec<String>,
 }
 
 impl Salvage {
@@ -28,7 +35,7 @@ impl Salvage {
     ///
     /// # Errors
     /// In words for a person: it is no data directory, is in use, or has nothing to read.
-    pub fn open(dir: &Path, groups: &[GroupId]) -> Result<Self, String> {
+    pub fn open(dir: &Path, groups: &[GroupId], with_log: bool) -> Result<Self, String> {
         let state = Home::state_in(dir).map_err(|error| error.to_string())?;
         let store = FjallStore::open(&state, &FjallOptions::default());
         // The advice of these errors is for a node that has peers.
@@ -42,13 +49,18 @@ impl Salvage {
         let cut =
             store.journal_cut().map(|_| "the state's journal was cut where it is torn or damaged");
         let troubles = Vec::from_iter(cut.map(str::to_owned));
-        let mut salvage =
-            Self { machines: Vec::new(), rows: Viewed::new(store.view()), store, troubles };
+        let (log, doubts) = match with_log.then(|| open_log(dir)).transpose() {
+            Ok(log) => (log, Vec::new()),
+            Err(why) => (None, vec![format!("the last writes may be missing: {why}")]),
+        };
+        let rows = Overlay::new(Arc::new(store));
+        let mut salvage = Self { machines: Vec::new(), rows, log, troubles, doubts };
         let wanted = match groups {
             [] => salvage.read(|_, rows| Ok(data_groups(rows))),
             named => Ok(named.iter().copied().collect()),
         };
         for group in wanted.map_err(|why| format!("{why}; name the groups with --group"))? {
+            salvage.catch_up(group);
             match salvage.read(|_, rows| open_machine(group, rows)) {
                 Ok(Some(machine)) => salvage.machines.push((group, machine)),
                 Ok(None) if groups.is_empty() => {}
@@ -63,15 +75,33 @@ impl Salvage {
         Ok(salvage)
     }
 
+    fn catch_up(&mut self, group: GroupId) {
+        let Some(log) = self.log.as_ref().filter(|_| group != GroupId::CONFIG) else { return };
+        if let Err(why) = replay::catch_up(group, log, &mut self.rows) {
+            self.troubles.push(format!("{group}: {why}"));
+        } else if log.is_damaged(group) {
+            self.doubts.push(format!("{group}: its log is damaged, and may have lost its end"));
+        }
+    }
+
     /// What is missing apart from single buckets, a sentence each.
     #[must_use]
     pub fn troubles(&self) -> &[String] {
         &self.troubles
     }
 
-    /// Each group, with the last entry that its state has and the time of that.
-    pub fn replicas(&self) -> impl Iterator<Item = (GroupId, Index, UnixMillis)> {
-        self.machines.iter().map(|(group, machine)| (*group, machine.applied(), machine.time()))
+    /// What may be missing, though nothing shows that it is.
+    #[must_use]
+    pub fn doubts(&self) -> &[String] {
+        &self.doubts
+    }
+
+    /// Each group, with its last entry, the term of that if the log tells it, and its time.
+    pub fn replicas(&self) -> impl Iterator<Item = (GroupId, Index, Option<Term>, UnixMillis)> {
+        self.machines.iter().map(|(group, machine)| {
+            let term = self.log.as_ref().and_then(|log| log.term_at(*group, machine.applied()));
+            (*group, machine.applied(), term, machine.time())
+        })
     }
 
     /// The newest libraries of functions, as a dump file has them: a group without buckets may have older ones.
@@ -115,15 +145,24 @@ impl Salvage {
     /// A row that cannot be read seems to be missing, so nothing counts that has met one.
     fn read<T>(
         &mut self,
-        read: impl FnOnce(&[(GroupId, Machine)], &Viewed) -> Result<T, String>,
+        read: impl FnOnce(&[(GroupId, Machine)], &Overlay) -> Result<T, String>,
     ) -> Result<T, String> {
         let done = guarded(|| read(&self.machines, &self.rows));
-        if self.rows.has_failed() {
-            self.rows = Viewed::new(self.store.view());
-            return Err("a row cannot be read".into());
+        if let Some(error) = self.rows.take_error() {
+            return Err(error.to_string());
         }
         done.map_err(|panicked| panicked.0)?
     }
+}
+
+fn open_log(dir: &Path) -> Result<Remains<RealDisk>, String> {
+    let owner = HomeIdentity::of(dir).map_err(|error| error.to_string())?;
+    let HomeIdentity { node, incarnation, .. } = owner.ok_or("the file `identity` is gone")?;
+    let (identity, log) =
+        (LogIdentity { cluster: ClusterId::default(), node, incarnation }, Home::log_in(dir));
+    let opened = if log.is_dir() { Remains::open(&RealDisk, &log, &identity) } else { Ok(None) };
+    let opened = opened.map_err(|error| error.to_string())?;
+    opened.ok_or_else(|| format!("there is no log in {}", log.display()))
 }
 
 fn holder(machines: &[(GroupId, Machine)], bucket: Bucket) -> Option<&(GroupId, Machine)> {
@@ -132,7 +171,7 @@ fn holder(machines: &[(GroupId, Machine)], bucket: Bucket) -> Option<&(GroupId, 
 }
 
 /// Those that have any row.
-fn data_groups(rows: &Viewed) -> BTreeSet<GroupId> {
+fn data_groups(rows: &Overlay) -> BTreeSet<GroupId> {
     let after = |group: &GroupId| {
         let (from, mut found) = (GroupId(group.0.checked_add(1)?), None);
         rows.range(&generation_prefix(from, RowGeneration(0)), &[u8::MAX; 4], &mut |key, _| {
@@ -145,9 +184,9 @@ fn data_groups(rows: &Viewed) -> BTreeSet<GroupId> {
 }
 
 /// Not of a replica that waits for its data: on a founder's disk it has its first buckets, without a key.
-fn open_machine(group: GroupId, rows: &Viewed) -> Result<Option<Machine>, String> {
+fn open_machine(group: GroupId, rows: &Overlay) -> Result<Option<Machine>, String> {
     let life = stored_life(group, rows)?.filter(|_| group != GroupId::CONFIG);
-    let Some(life) = life else { return Ok(None) };
+    let Some((life, _)) = life else { return Ok(None) };
     let machine = Machine::open_to_read(group, life, rows).map_err(|error| error.to_string())?;
     Ok(machine.filter(|machine| machine.applied() > Index(0)))
 }

@@ -114,6 +114,12 @@ impl Home {
         }
     }
 
+    /// Where the log of a data directory is.
+    #[must_use]
+    pub fn log_in(dir: &Path) -> PathBuf {
+        dir.join("log")
+    }
+
     /// Who lives here.
     #[must_use]
     pub fn identity(&self) -> &HomeIdentity {
@@ -252,7 +258,7 @@ impl Home {
     /// Where the write-ahead log lives.
     #[must_use]
     pub fn log_dir(&self) -> PathBuf {
-        self.dir.join("log")
+        Self::log_in(&self.dir)
     }
 
     /// Where the state store lives.

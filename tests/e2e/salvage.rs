@@ -1,4 +1,4 @@
-//! `eraftd salvage`: what a data directory has comes into another cluster, without a log and past damage.
+//! `eraftd salvage`: what a data directory has comes into another cluster, also without a log and past damage.
 
 use std::fs;
 use std::os::unix::fs::FileExt;
@@ -17,6 +17,7 @@ use crate::newcomer::ran;
 use crate::outside::{self, text};
 use crate::reply::Reply;
 use crate::saved::assert_all_same;
+use crate::talk::says;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -57,6 +58,7 @@ fn all_keys_and_functions_come_into_another_cluster_without_a_log() {
     fs::rename(&log, &away).expect("it can be moved");
     let whole = document(&salvage(&data, &all, &["--json"], 0));
     let half = document(&salvage(&data, &part, &["--json", "--group", "2"], 0));
+    assert!(whole["doubts"][0].to_string().contains("there is no log"), "{whole}");
     assert_eq!(half["groups"].as_object().map(|groups| groups.len()), Some(1));
     assert_eq!(
         (&half["groups"]["2"], &half["groups"]["2"]["buckets"]),
@@ -72,6 +74,54 @@ fn all_keys_and_functions_come_into_another_cluster_without_a_log() {
     let mut theirs = other.client(1);
     assert_all_same(&mut cluster.client(1), &mut theirs);
     assert_eq!(theirs.line("FCALL seven 0"), Reply::Integer(7));
+}
+
+#[test]
+fn what_the_state_lacks_comes_from_the_log_as_far_as_that_is_whole() {
+    let mut cluster = Cluster::start_wide(gate::little(), 1, 1);
+    says(&mut cluster.client(1), "SET stored written-first", "OK");
+    cluster.stop();
+    let data = cluster.folder.join("node-1/data");
+    let (state, earlier) = (data.join("state"), cluster.folder.join("earlier"));
+    let copied = outside::run(Command::new("cp").arg("-a").args([&state, &earlier]), LIMIT);
+    assert!(copied.status.success(), "{}", text(&copied));
+    cluster.start_again();
+    let mut client = cluster.client(1);
+    says(&mut client, "RPUSH list a b", ":2");
+    says(&mut client, "SET second written-between", "OK");
+    says(&mut client, "EVAL return(redis.call('lpop',KEYS[1])) 1 list", "a");
+    says(&mut client, "SET last acknowledged", "OK");
+    cluster.kill_all();
+    // So it is certain to lag.
+    fs::remove_dir_all(&state).and_then(|()| fs::rename(&earlier, &state)).expect("it is replaced");
+
+    let salvaged = |name: &str, flags: &[&str], code| {
+        let flags = [&["--json"], flags].concat();
+        let told = document(&salvage(&data, &cluster.folder.join(name), &flags, code));
+        (told["groups"]["1"]["keys"].as_u64(), told["doubts"] != Value::Array(Vec::new()))
+    };
+    assert_eq!(salvaged("whole", &[], 0), (Some(4), false));
+    assert_eq!(salvaged("state", &["--state-only"], 0), (Some(1), false), "nothing was stored");
+    damage(&data.join("log"), b"written-first");
+    assert_eq!(salvaged("behind", &[], 0), (Some(4), true));
+    damage(&data.join("log"), b"written-between");
+    assert_eq!(salvaged("before", &[], 1).0, Some(2));
+
+    let other = Cluster::start_plain(None);
+    import(&other, &cluster.folder.join("behind"));
+    let mut client = other.client(1);
+    says(&mut client, "LRANGE list 0 -1", "[b]");
+    says(&mut client, "GET last", "acknowledged");
+}
+
+/// Spoils these bytes wherever a log has them.
+fn damage(log: &Path, bytes: &[u8]) {
+    for path in fs::read_dir(log).expect("a log").flatten().map(|file| file.path()) {
+        let file = fs::OpenOptions::new().write(true).open(&path).expect("it opens");
+        for at in memchr::memmem::find_iter(&fs::read(&path).expect("it reads"), bytes) {
+            file.write_all_at(b"?", at as u64).expect("it can be written");
+        }
+    }
 }
 
 #[test]

@@ -46,12 +46,14 @@ pub(super) fn control(group: GroupId, rows: &impl Rows) -> Result<Option<Control
         .map_err(|error| format!("the control row of {group} is damaged: {error}"))
 }
 
-/// The life of a group's rows that is its state, if it has one.
+/// The life of a group's rows that is its state, if it has one; and the entry of the snapshot with which that began.
 pub(in crate::actors) fn stored_life(
     group: GroupId,
     rows: &impl Rows,
-) -> Result<Option<RowGeneration>, String> {
-    Ok(control(group, rows)?.map(|control| RowGeneration(control.generation)))
+) -> Result<Option<(RowGeneration, Index)>, String> {
+    Ok(control(group, rows)?.map(|Control { generation, installed, .. }| {
+        (RowGeneration(generation), installed.unwrap_or_default().index)
+    }))
 }
 
 /// The newest life, not before `live`, that any row of the group belongs to.

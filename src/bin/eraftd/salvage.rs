@@ -26,8 +26,8 @@ const WORD: Duration = Duration::from_secs(5);
 /// Writes the keys of a node that cannot serve them any more into a dump file.
 ///
 /// The last resort, for a group whose only replica is damaged or was left behind. It reads the
-/// state and not the log, so the writes of the last seconds before a crash may be missing. Opening
-/// the state changes its files: stop the node, and work on a copy.
+/// state, and the later writes from the log as far as that is whole. Opening the state changes its
+/// files: stop the node, and work on a copy.
 ///
 ///   cp -a /var/lib/eraft copy
 ///   eraftd salvage copy saved.rdb
@@ -44,6 +44,10 @@ pub(crate) struct SalvageArguments {
     /// Only the buckets of this group; may be given several times.
     #[arg(long, value_name = "GROUP", value_parser = number::group)]
     group: Vec<GroupId>,
+    /// Leave the log out, and with it the writes of the last seconds before a crash: for when one of
+    /// those has brought the node down.
+    #[arg(long)]
+    state_only: bool,
     /// Print one JSON document.
     #[arg(long)]
     json: bool,
@@ -53,6 +57,8 @@ pub(crate) struct SalvageArguments {
 #[derive(Serialize)]
 struct Replica {
     entry: u64,
+    /// Of that entry, if the log tells it.
+    term: Option<u64>,
     /// Of that entry, milliseconds since 1970.
     time: u64,
     buckets: u32,
@@ -67,11 +73,14 @@ struct Document {
     unreadable: Option<Ranges>,
     /// What else is missing.
     troubles: Vec<String>,
+    /// What may be.
+    doubts: Vec<String>,
 }
 
 pub(crate) fn run(arguments: &SalvageArguments, filter: &str) -> Result<ExitCode, Trouble> {
     log::start(filter, log::Format::Text)?;
-    let mut salvage = Salvage::open(&arguments.data_dir, &arguments.group).map_err(Trouble::new)?;
+    let salvage = Salvage::open(&arguments.data_dir, &arguments.group, !arguments.state_only);
+    let mut salvage = salvage.map_err(Trouble::new)?;
     let path = &arguments.file;
     let file = OpenOptions::new().append(true).create_new(true).mode(0o600).open(path);
     let file = file.map_err(|error| Trouble::file("make", path, error))?;
@@ -92,12 +101,13 @@ pub(crate) fn run(arguments: &SalvageArguments, filter: &str) -> Result<ExitCode
 
 fn write(salvage: &mut Salvage, file: &File) -> io::Result<Document> {
     let (mut dump, mut document) = (DumpOutput::new(file)?, Document::default());
-    for (group, entry, time) in salvage.replicas() {
-        let replica = Replica { entry: entry.0, time: time.0, buckets: 0, keys: 0 };
+    for (group, entry, term, time) in salvage.replicas() {
+        let term = term.map(|term| term.0);
+        let replica = Replica { entry: entry.0, term, time: time.0, buckets: 0, keys: 0 };
         document.groups.insert(group, replica);
     }
     dump.add(&salvage.libraries())?;
-    document.troubles = salvage.troubles().to_vec();
+    (document.troubles, document.doubts) = (salvage.troubles().to_vec(), salvage.doubts().to_vec());
     let (mut elsewhere, mut unreadable, mut told) = (Vec::new(), Vec::new(), Instant::now());
     for bucket in (0..BUCKETS).map(Bucket) {
         let replica = salvage.group_of(bucket).and_then(|group| document.groups.get_mut(&group));
@@ -139,9 +149,11 @@ impl Document {
     }
 
     fn lines(&self) -> Vec<String> {
-        let groups = self.groups.iter().map(|(group, Replica { entry, time, buckets, keys })| {
-            let time = utc(*time);
-            format!("{group}: {keys} keys in {buckets} buckets, as of entry {entry}, {time} UTC")
+        let groups = self.groups.iter().map(|(group, replica)| {
+            let Replica { entry, term, time, buckets, keys } = replica;
+            let term = term.map_or_else(String::new, |term| format!(" of term {term}"));
+            let moment = format!("entry {entry}{term}, {} UTC", utc(*time));
+            format!("{group}: {keys} keys in {buckets} buckets, as of {moment}")
         });
         let missing =
             [(&self.elsewhere, "in no replica that was read"), (&self.unreadable, "damaged")];
@@ -149,6 +161,6 @@ impl Document {
             let buckets = buckets.as_ref()?;
             Some(format!("missing ({why}): {} of the buckets, {buckets}", buckets.count()))
         });
-        groups.chain(self.troubles.iter().cloned()).chain(missing).collect()
+        groups.chain(self.doubts.iter().chain(&self.troubles).cloned()).chain(missing).collect()
     }
 }

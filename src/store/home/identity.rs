@@ -43,19 +43,26 @@ impl HomeIdentity {
     pub(super) fn open(dir: &Path, node: NodeId) -> Result<Self, HomeError> {
         Self::check_level(dir)?;
         let path = dir.to_owned();
-        match read(&dir.join(NAME))? {
-            Some(Stored::Bare(identity) | Stored::WithLevel { identity, .. }) => {
-                if identity.node != node {
-                    return Err(HomeError::OtherNode { path, found: identity.node, wanted: node });
-                }
-                Ok(identity)
+        match Self::of(dir)? {
+            Some(Self { node: found, .. }) if found != node => {
+                Err(HomeError::OtherNode { path, found, wanted: node })
             }
+            Some(identity) => Ok(identity),
             None => {
                 let identity = Self::draw(node).map_err(|error| HomeError::Io { path, error })?;
                 write(dir, NAME, &identity)?;
                 Ok(identity)
             }
         }
+    }
+
+    /// That of a directory, if it has one.
+    ///
+    /// # Errors
+    /// When its file cannot be read.
+    pub fn of(dir: &Path) -> Result<Option<Self>, HomeError> {
+        let stored = read(&dir.join(NAME))?;
+        Ok(stored.map(|(Stored::Bare(identity) | Stored::WithLevel { identity, .. })| identity))
     }
 
     /// Refuses a directory that names a level which this program does not know.

@@ -28,6 +28,7 @@ mod pool;
 mod reader;
 mod reclaim;
 mod recovery;
+mod remains;
 mod replay;
 mod scan;
 mod segment;
@@ -41,6 +42,7 @@ mod tests;
 pub use error::{Closed, LogError, OpenError, ReadError};
 pub use log::Log;
 pub use reader::LogReader;
+pub use remains::Remains;
 pub use thread::{LogCall, LogHandle, LogThread};
 pub use write::{
     BatchStats, Damage, DamagedPlace, Done, LogEvents, LogIdentity, LogOp, LogOptions, LogWrite,

@@ -261,6 +261,14 @@ impl<F: File> Replay<F> {
         Ok(())
     }
 
+    /// Lets the tail count where it stands, for who does not write.
+    pub(super) fn take_tail(&mut self) {
+        let Some(head) = self.chain.values().next_back().cloned() else { return };
+        for batch in std::mem::take(&mut self.tail) {
+            self.take(&head, &batch);
+        }
+    }
+
     /// Notices groups of which entries are missing without any trace of where they were.
     pub(super) fn check_groups(&mut self) {
         let index = &mut self.index;
