@@ -80,7 +80,8 @@ impl Salvage {
         if let Err(why) = replay::catch_up(group, log, &mut self.rows) {
             self.troubles.push(format!("{group}: {why}"));
         } else if log.is_damaged(group) {
-            self.doubts.push(format!("{group}: its log is damaged, and may have lost its end"));
+            let what = "the last writes may be missing, or some be there that were never committed";
+            self.doubts.push(format!("{group}: its log is damaged: {what}"));
         }
     }
 

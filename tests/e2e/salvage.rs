@@ -110,7 +110,7 @@ fn what_the_state_lacks_comes_from_the_log_as_far_as_that_is_whole() {
     let other = Cluster::start_plain(None);
     import(&other, &cluster.folder.join("behind"));
     let mut client = other.client(1);
-    says(&mut client, "LRANGE list 0 -1", "[b]");
+    says(&mut client, "LRANGE list 0 -1", r#"["b"]"#);
     says(&mut client, "GET last", "acknowledged");
 }
 

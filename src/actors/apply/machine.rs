@@ -46,13 +46,13 @@ pub(super) fn control(group: GroupId, rows: &impl Rows) -> Result<Option<Control
         .map_err(|error| format!("the control row of {group} is damaged: {error}"))
 }
 
-/// The life of a group's rows that is its state, if it has one; and the entry of the snapshot with which that began.
+/// The life of a group's rows that is its state, if it has one; and the snapshot with which that began.
 pub(in crate::actors) fn stored_life(
     group: GroupId,
     rows: &impl Rows,
-) -> Result<Option<(RowGeneration, Index)>, String> {
+) -> Result<Option<(RowGeneration, SnapshotMeta)>, String> {
     Ok(control(group, rows)?.map(|Control { generation, installed, .. }| {
-        (RowGeneration(generation), installed.unwrap_or_default().index)
+        (RowGeneration(generation), installed.unwrap_or_default())
     }))
 }
 

@@ -21,20 +21,28 @@ pub(super) fn catch_up<D: Disk>(
     log: &Remains<D>,
     rows: &mut Overlay,
 ) -> Result<(), String> {
-    let (Some((life, snapshot)), Some((base, last))) = (stored_life(group, rows)?, log.span(group))
-    else {
-        return Ok(());
-    };
-    // It has ended before its log heard of the snapshot, whose history may be another.
-    if snapshot > base {
-        return Ok(());
-    }
+    let lack = guarded(|| lack(group, log, rows));
+    // A state that cannot be read is told of when it is opened.
+    let (None, Ok(Some((life, last)))) = (rows.take_error(), lack) else { return Ok(()) };
     let mut replay = Replay { group, life, log, rows, done: None };
     let Err(why) = replay.through(last) else { return Ok(()) };
     let Some(done) = replay.done else { return Err(format!("its log is left out: {why}")) };
     // What has failed may have written.
     replay.through(done).map_err(|why| format!("its log is left out: {why}"))?;
     Err(format!("entries {} to {} are left out: {why}", done.next().0, last.0))
+}
+
+/// The life of a group's rows and the last entry of its log, if the state lacks that.
+fn lack<D: Disk>(
+    group: GroupId,
+    log: &Remains<D>,
+    rows: &Overlay,
+) -> Option<(RowGeneration, Index)> {
+    let ((life, snapshot), (base, last)) = (stored_life(group, rows).ok()??, log.span(group)?);
+    // Else it has ended before its log heard of the snapshot, and is of another history.
+    let fits = snapshot.index <= base || log.term_at(group, snapshot.index) == Some(snapshot.term);
+    let applied = Machine::open_to_read(group, life, rows).ok()??.applied();
+    (fits && applied < last).then_some((life, last))
 }
 
 struct Replay<'a, D: Disk> {
