@@ -14,6 +14,7 @@ use crate::codec;
 use crate::ids::NodeId;
 use crate::kv::Question;
 use crate::net::message::{BRIDGE_PROTOCOL, Bridged, OfClients, PeerMessage, PortMessage, Tally};
+use bytes::Bytes;
 use std::sync::Arc;
 
 /// Between two [looks](look), in ticks.
@@ -32,17 +33,15 @@ pub(super) fn look(shared: &Shared) {
     bridges.into_iter().for_each(|bridge| _ = send(shared, bridge, &probe));
 }
 
-/// Sends a message to the peers that only a bridge leads to, unless they are among `told`: to which.
-pub(super) fn tell(shared: &Shared, told: &[NodeId], message: &PeerMessage) -> Vec<NodeId> {
-    let mut bridges = shared.hub.bridges().working();
-    bridges.retain(|bridge| !told.contains(&bridge.to) && send(shared, *bridge, message));
-    bridges.into_iter().map(|bridge| bridge.to).collect()
+/// Whether the message has left.
+fn send(shared: &Shared, bridge: Bridge, message: &PeerMessage) -> bool {
+    send_frame(shared, bridge, codec::encode(message).into())
 }
 
-/// Whether the message has left.
-fn send(shared: &Shared, Bridge { to, over, way, .. }: Bridge, message: &PeerMessage) -> bool {
-    let (from, message) = (shared.node, codec::encode(message).into());
-    pass(shared, over, Bridged { from, to, way, message })
+/// The same for one that is encoded already.
+pub(super) fn send_frame(shared: &Shared, bridge: Bridge, message: Bytes) -> bool {
+    let Bridge { to, over, way, .. } = bridge;
+    pass(shared, over, Bridged { from: shared.node, to, way, message })
 }
 
 fn pass(shared: &Shared, next: NodeId, bridged: Bridged) -> bool {
@@ -50,7 +49,7 @@ fn pass(shared: &Shared, next: NodeId, bridged: Bridged) -> bool {
         && shared.peers.control(next, &PeerMessage::Bridged(bridged)).is_ok()
 }
 
-/// A peer has brought a message. Without room it is lost, as any may be.
+/// A peer has brought a message. Without room it is lost.
 pub(super) fn hear(
     shared: &Arc<Shared>,
     peer: NodeId,
@@ -71,11 +70,19 @@ pub(super) fn hear(
             send(shared, Bridge::untried(from, peer), &PeerMessage::Tell(number, tally));
         }
     };
-    match codec::decode(&bridged.message) {
-        Ok(
-            PeerMessage::Ask(number, Question::Publish(_))
-            | PeerMessage::Ports(number, PortMessage::Bulletin(_)),
-        ) if is_late() => tell(number)(shared, Tally::Numbers(Vec::new())),
+    let message = codec::decode::<PeerMessage>(&bridged.message);
+    let has_news = message.as_ref().is_ok_and(PeerMessage::has_news);
+    let is_lost = has_news && is_late();
+    if has_news && !is_lost {
+        shared.hub.accounts().heard(from);
+    }
+    match message {
+        Ok(PeerMessage::Ports(_, PortMessage::Events(_))) if is_lost => {}
+        Ok(PeerMessage::Ask(number, _) | PeerMessage::Ports(number, _)) if is_lost => {
+            tell(number)(shared, Tally::Numbers(Vec::new()));
+        }
+        Ok(PeerMessage::Account(_)) if is_late() => {}
+        Ok(PeerMessage::Account(account)) => shared.hub.settle(from, &account, shared.mono()),
         Ok(PeerMessage::Ask(PROBE, question)) => tell(PROBE)(shared, shared.hub.answer(&question)),
         Ok(PeerMessage::Ask(number, question)) => {
             porter::bring(shared, Parcel::Question(question), tell(number));
@@ -86,7 +93,6 @@ pub(super) fn hear(
         Ok(PeerMessage::Ports(number, PortMessage::Clients(question))) => {
             of_clients(question, Box::new(tell(number)));
         }
-        Ok(PeerMessage::Ports(_, PortMessage::Events(_))) if is_late() => {}
         Ok(PeerMessage::Ports(_, PortMessage::Events(news))) => {
             porter::bring(shared, Parcel::Unasked(news), |_, _| ());
         }

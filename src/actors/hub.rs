@@ -2,17 +2,19 @@
 //!
 //! A message is brought once at most, in the order in which each publisher sent them; those of bulletins in the
 //! order of their group's log. Who does not take them is let go, so that a slow client costs a bounded amount of
-//! memory, and so do all together. What comes while listeners are behind waits with the [porter](super::porter).
+//! memory, and so do all together. So is who has missed one. What comes while listeners are behind waits with the [porter](super::porter).
 
+use super::accounts::Accounts;
 use super::brake::Brake;
 use super::bridges::Bridges;
 use super::dates::Dates;
 use super::ear::{Ear, Heard, Kept};
+use super::naps::MEETING_MILLIS;
 use super::tardy::Tardy;
 use crate::ids::NodeId;
 use crate::kv::{Command, News, Question, Topic, glob};
 use crate::lock::locked;
-use crate::net::message::{Bulletin, Tally};
+use crate::net::message::{Account, Bulletin, Channels, Tally};
 use crate::time::MonoMillis;
 use bytes::Bytes;
 use std::cmp::Reverse;
@@ -43,6 +45,7 @@ pub(crate) struct Hub {
     tardy: Mutex<Tardy>,
     brake: Mutex<Brake>,
     bridges: Mutex<Bridges>,
+    accounts: Mutex<Accounts>,
     dates: Dates,
     /// Before this nobody has listened here.
     met: OnceLock<MonoMillis>,
@@ -65,6 +68,7 @@ impl Hub {
             tardy: Mutex::default(),
             brake: Mutex::default(),
             bridges: Mutex::new(Bridges::new(getrandom::u64().unwrap_or_default())),
+            accounts: Mutex::new(Accounts::new(getrandom::u64().unwrap_or_default())),
             dates: Dates::default(),
             met: OnceLock::new(),
         }
@@ -158,24 +162,40 @@ impl Hub {
         if self.kept.load(Relaxed) > self.kept_max {
             self.make_room(topics);
         }
-        let (kept, kind) = (Kept::new(news.clone(), &self.kept), kind(news.is_sharded));
-        let mut count = 0;
-        let mut tell = |kind, topic: &Bytes, ears: &Ears| {
-            let heard = Heard::News { topic: kind, name: topic.clone(), kept: kept.clone() };
+        let (kept, mut count) = (Kept::new(news.clone(), &self.kept), 0);
+        for ((topic, name), ears) in audience(topics, news) {
+            let heard = Heard::News { topic: *topic, name: name.clone(), kept: kept.clone() };
             ears.values().for_each(|ear| ear.hear(heard.clone()));
             count += ears.len() as u64;
-        };
-        if let Some(ears) = topics.get(&(kind, news.channel.clone())) {
-            tell(kind, &news.channel, ears);
-        }
-        if kind == Topic::Channel {
-            for ((_, pattern), ears) in of_kind(topics, Topic::Pattern) {
-                if glob::matches(pattern, &news.channel) {
-                    tell(Topic::Pattern, pattern, ears);
-                }
-            }
         }
         count
+    }
+
+    /// There was no room for a message.
+    pub(super) fn lose(&self, news: &News) {
+        audience(&self.topics(), news)
+            .flat_map(|(_, ears)| ears.values())
+            .for_each(|ear| ear.let_go());
+    }
+
+    /// A peer has told how many frames of messages it has had for this node.
+    pub(super) fn settle(&self, from: NodeId, account: &Account, now: MonoMillis) {
+        if !self.accounts().settle(from, account, now.0 < MEETING_MILLIS) {
+            return;
+        }
+        let is_concerned = |(topic, name): &(Topic, Bytes), channels: &Channels| match topic {
+            Topic::Pattern => channels.may_match(name),
+            Topic::Channel | Topic::Sharded => channels.may_have(name),
+        };
+        let (topics, channels) = (self.topics(), account.channels.as_ref());
+        let missed =
+            topics.iter().filter(|(topic, _)| channels.is_none_or(|it| is_concerned(topic, it)));
+        let ears = BTreeMap::from_iter(missed.flat_map(|(_, ears)| ears));
+        ears.values().for_each(|ear| ear.let_go());
+        if !ears.is_empty() {
+            let listeners = ears.len();
+            tracing::warn!(%from, listeners, "messages were lost on their way here: their listeners are let go");
+        }
     }
 
     /// Brings what is new of it to the listeners: to how many, for each message.
@@ -231,6 +251,11 @@ impl Hub {
         locked(&self.bridges)
     }
 
+    /// The frames of messages between this node and its peers.
+    pub(super) fn accounts(&self) -> MutexGuard<'_, Accounts> {
+        locked(&self.accounts)
+    }
+
     /// Expects answers to a question: its number.
     pub(crate) fn expect(&self, answers: Answers, is_prompt: bool) -> u64 {
         let number = if is_prompt { &self.last_prompt } else { &self.last }.fetch_add(1, Relaxed);
@@ -250,6 +275,18 @@ impl Hub {
 
 fn kind(is_sharded: bool) -> Topic {
     if is_sharded { Topic::Sharded } else { Topic::Channel }
+}
+
+/// Who listens to its channel, by name and then by patterns.
+fn audience<'a>(
+    topics: &'a Topics,
+    news: &News,
+) -> impl Iterator<Item = (&'a (Topic, Bytes), &'a Ears)> {
+    let named = topics.get_key_value(&(kind(news.is_sharded), news.channel.clone()));
+    let patterns = of_kind(topics, Topic::Pattern).take_while(|_| !news.is_sharded);
+    named
+        .into_iter()
+        .chain(patterns.filter(|((_, pattern), _)| glob::matches(pattern, &news.channel)))
 }
 
 fn listeners(topics: &Topics, channel: &Bytes, is_sharded: bool) -> usize {

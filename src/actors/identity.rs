@@ -7,6 +7,7 @@
 
 use crate::ids::{Incarnation, NodeId};
 use crate::shard::Table;
+use crate::time::MonoMillis;
 use std::collections::BTreeMap;
 use std::sync::RwLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
@@ -45,17 +46,17 @@ impl Kinship {
     }
 }
 
-/// The disks of connected peers.
+/// The disks of connected peers, and since when they are.
 #[derive(Debug, Default)]
 pub struct Links {
-    disks: RwLock<BTreeMap<NodeId, Incarnation>>,
+    disks: RwLock<BTreeMap<NodeId, (Incarnation, MonoMillis)>>,
     openings: AtomicU64,
 }
 
 impl Links {
     /// A connection stands.
-    pub fn opened(&self, peer: NodeId, disk: Incarnation) {
-        self.disks.write().expect("no panic while held").insert(peer, disk);
+    pub fn opened(&self, peer: NodeId, disk: Incarnation, now: MonoMillis) {
+        self.disks.write().expect("no panic while held").insert(peer, (disk, now));
         self.openings.fetch_add(1, Relaxed);
     }
 
@@ -71,11 +72,17 @@ impl Links {
 
     /// The disk of a connected peer.
     pub fn disk(&self, peer: NodeId) -> Option<Incarnation> {
-        self.disks.read().expect("no panic while held").get(&peer).copied()
+        self.disks.read().expect("no panic while held").get(&peer).map(|(disk, _)| *disk)
+    }
+
+    /// When its connection was made.
+    pub(super) fn opened_at(&self, peer: NodeId) -> Option<MonoMillis> {
+        self.disks.read().expect("no panic while held").get(&peer).map(|(_, at)| *at)
     }
 
     /// All of them.
     pub fn all(&self) -> BTreeMap<NodeId, Incarnation> {
-        self.disks.read().expect("no panic while held").clone()
+        let disks = self.disks.read().expect("no panic while held");
+        disks.iter().map(|(peer, (disk, _))| (*peer, *disk)).collect()
     }
 }

@@ -5,6 +5,8 @@
 //! `poller::Follow`, `gc::Gc`, `group::intake`), each told what happened and saying what to do; the actors
 //! and threads around them only carry.
 
+mod accounting;
+mod accounts;
 pub mod apply;
 mod batching;
 mod beat;
@@ -37,6 +39,7 @@ mod mailbox;
 pub mod metrics;
 mod migrator;
 mod monitors;
+mod naps;
 pub mod node;
 mod notices;
 mod old_disk;

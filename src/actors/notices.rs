@@ -1,8 +1,8 @@
 //! What happens to keys, on its way from the apply threads to the clients of all nodes; and what else the Redis
 //! ports of other nodes tell this one.
 
+use crate::actors::accounting;
 use crate::actors::board::Board;
-use crate::actors::bridging;
 use crate::actors::peers::frames_of;
 use crate::actors::porch::{Parcel, Tell};
 use crate::actors::porter;
@@ -84,11 +84,7 @@ pub(super) fn frames<T: Clone>(messages: Vec<T>, news: impl Fn(&T) -> &News) -> 
 /// Brings messages to the listeners of all nodes.
 pub(super) fn publish(shared: &Shared, news: Vec<News>) {
     for news in frames(news, |one| one) {
-        let message = PeerMessage::Ports(0, PortMessage::Events(news.clone()));
-        // Without room they are lost, as any message may be.
-        let peers = shared.peers.connected();
-        bridging::tell(shared, &peers, &message);
-        shared.peers.control_each(peers, &message);
+        accounting::send(shared, &PeerMessage::Ports(0, PortMessage::Events(news.clone())));
         shared.hub.publish(news);
     }
 }

@@ -7,6 +7,7 @@ use crate::actors::guesses::Guesses;
 use crate::actors::hints::Hints;
 use crate::actors::liveness::{Alarms, Health, LogPulse, Watch};
 use crate::actors::migrator::MoveReports;
+use crate::actors::naps::Naps;
 use crate::actors::ways::Ways;
 use crate::age::Ages;
 use crate::ids::GroupId;
@@ -28,6 +29,8 @@ pub struct Life {
     pub(super) watch: Mutex<Watch>,
     /// How the nodes are. Written by the warden.
     pub(super) health: RwLock<Arc<Health>>,
+    /// When this process has stood still. Written by the warden.
+    pub(super) naps: Naps,
     /// When groups that sleep want to be looked at. Written by their actors.
     pub alarms: Alarms,
     /// Replicas that are awake. Written by their actors.

@@ -176,11 +176,14 @@ impl Peers {
     pub fn control_each(&self, mut peers: Vec<NodeId>, message: &PeerMessage) -> Vec<NodeId> {
         if !peers.is_empty() {
             let frame = Bytes::from(codec::encode(message));
-            peers.retain(|peer| {
-                self.handle(*peer).and_then(|it| it.send(Lane::Control, frame.clone())).is_err()
-            });
+            peers.retain(|peer| self.control_frame(*peer, frame.clone()).is_err());
         }
         peers
+    }
+
+    /// Queues a message that is encoded already.
+    pub(super) fn control_frame(&self, peer: NodeId, frame: Bytes) -> Result<(), SendError> {
+        self.handle(peer)?.send(Lane::Control, frame)
     }
 
     /// Queues a frame on the bulk lane, and waits until there is room.

@@ -104,16 +104,19 @@ impl<N> Queue<N> {
         }
     }
 
-    /// It is lost if more than so many bytes wait.
-    pub(super) fn push(&mut self, parcel: Parcel, tell: Tell<N>, bytes_max: u64) {
+    /// Gives it back as lost if more than so many bytes wait.
+    pub(super) fn push(&mut self, parcel: Parcel, tell: Tell<N>, bytes_max: u64) -> Option<Parcel> {
         if self.came - self.left <= bytes_max {
             self.came += parcel.bytes() as u64;
             self.parcels.push_back((parcel, tell));
-        } else if !std::mem::replace(&mut self.has_lost, true) {
+            return None;
+        }
+        if !std::mem::replace(&mut self.has_lost, true) {
             tracing::warn!(
-                "key events or messages are lost: they come faster than listeners take them"
+                "key events or messages are lost, and their listeners let go: they come faster than those take them"
             );
         }
+        Some(parcel)
     }
 
     /// Without one the task ends.

@@ -28,10 +28,13 @@ pub(super) fn bring(
         drop(queue);
         return tell(shared, give(shared, parcel));
     }
-    queue.push(parcel, Box::new(tell), if of_events { shared.porch.bytes_max } else { u64::MAX });
+    let bytes_max = if of_events { shared.porch.bytes_max } else { u64::MAX };
+    let lost = queue.push(parcel, Box::new(tell), bytes_max);
     if !std::mem::replace(&mut queue.is_served, true) {
         tokio::spawn(serve(shared.clone(), of_events));
     }
+    drop(queue);
+    lose(shared, lost);
 }
 
 /// Gives out what comes from this node: messages behind those that wait.
@@ -40,7 +43,10 @@ pub(super) fn bring_own(shared: &Shared, parcel: Parcel) -> oneshot::Receiver<Ta
     let is_message = matches!(parcel, Parcel::Question(Question::Publish(_)) | Parcel::Bulletin(_));
     let mut queue = shared.porch.queue(false);
     if is_message && queue.is_served {
-        queue.push(parcel, Box::new(|_, tally| _ = tell.send(tally)), 2 * shared.porch.bytes_max);
+        let tell = Box::new(|_: &Shared, tally| _ = tell.send(tally));
+        let lost = queue.push(parcel, tell, 2 * shared.porch.bytes_max);
+        drop(queue);
+        lose(shared, lost);
     } else {
         drop(queue);
         _ = tell.send(give(shared, parcel));
@@ -61,6 +67,18 @@ async fn serve(shared: Arc<Shared>, of_events: bool) {
             turnstile::pass().await;
             (began, count) = (Instant::now(), 0);
         }
+    }
+}
+
+fn lose(shared: &Shared, parcel: Option<Parcel>) {
+    let lose = |news| shared.hub.lose(news);
+    match &parcel {
+        Some(Parcel::Question(Question::Publish(news))) => lose(news),
+        Some(Parcel::Bulletin(bulletin)) => {
+            bulletin.messages.iter().for_each(|one| lose(&one.news))
+        }
+        Some(Parcel::Unasked(news)) => news.iter().for_each(lose),
+        Some(Parcel::Question(_)) | None => {}
     }
 }
 
@@ -128,11 +146,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn key_events_hold_up_nobody_and_are_lost_without_room() {
-        let (shared, ear) = behind();
-        for number in 1..=3 {
-            bring(&shared, Parcel::Unasked(vec![news(EVENTS, vec![number])]), |_, _| ());
+    async fn key_events_hold_up_nobody_and_without_room_their_listeners_are_let_go() {
+        let ((shared, ear), unlucky) = (behind(), Ear::new(2));
+        shared.hub.listen(&unlucky, Topic::Pattern, &"*:set".into());
+        for (number, channel) in [(1, EVENTS), (2, EVENTS), (3, "__keyevent@0__:set")] {
+            bring(&shared, Parcel::Unasked(vec![news(channel, vec![number])]), |_, _| ());
         }
+        assert_eq!(unlucky.waiting(), None);
         assert!(
             bring_own(&shared, message(4)).try_recv().is_ok() && shared.porch.excess().is_empty()
         );

@@ -1,9 +1,10 @@
 //! Questions that go round all nodes: about their listeners, clients and settings. Messages are such, too.
 
+use crate::actors::naps::MEETING_MILLIS;
 use crate::actors::porch::Parcel;
 use crate::actors::porter;
 use crate::actors::shared::Shared;
-use crate::actors::{bridging, notices, tardy};
+use crate::actors::{accounting, notices, tardy};
 use crate::ids::NodeId;
 use crate::kv::{News, Question};
 use crate::net::message::{Bulletin, OfClients, PUBSUB_PROTOCOL, PeerMessage, PortMessage, Tally};
@@ -22,11 +23,10 @@ const LONG_PATIENCE: Duration = Duration::from_secs(2);
 const CLIENTS_PATIENCE: Duration = Duration::from_secs(5);
 /// The same for this node's own porch: far less than after which a command whose answer waits for it is sent again.
 const OWN_PATIENCE: Duration = Duration::from_millis(500);
-/// For so long after its start a node lets clients wait for its peers, milliseconds: longer than a dial that was in vain
-/// and the pause behind it.
-const MEETING_MILLIS: u64 = 3_000;
 /// For a drained node, which may be a helper that is gone for good.
 const HELPER_MILLIS: u64 = 1_000;
+/// A connection that has ended during a freeze is found out within so long: its peer answers a pulse with a reset.
+const DOUBT_MILLIS: u64 = 1_000;
 /// Between two looks then: thousands of clients may wait.
 const MEETING_LOOK: Duration = Duration::from_millis(20);
 /// Between two looks for room.
@@ -53,12 +53,19 @@ pub(super) async fn await_meeting(shared: &Shared, lacks: impl Fn() -> bool) {
     }
 }
 
-/// Waits until messages go between a node that has just started and all others.
+/// Waits until messages go between all others and a node that has just started, or woken from being frozen.
 pub(super) async fn await_peers(shared: &Shared) {
+    let woke = shared.life.naps.woke(shared.mono());
     let is_drained = |node| shared.routing().is_some_and(|it| it.table().draining.contains(&node));
-    let is_given_up = |node| shared.mono().0 >= HELPER_MILLIS && is_drained(node);
-    let is_awaited = |node| !shared.peers.is_connected(node) && !is_given_up(node);
-    await_meeting(shared, || shared.peers.all().into_iter().any(is_awaited)).await;
+    let is_given_up = |node| shared.mono().since(woke) >= HELPER_MILLIS && is_drained(node);
+    let is_sure = |opened| opened >= woke || shared.mono().since(woke) >= DOUBT_MILLIS;
+    let is_met = |node| shared.peers.links.opened_at(node).is_some_and(is_sure);
+    let is_awaited = |node| !is_met(node) && !is_given_up(node);
+    while shared.mono().since(woke) < MEETING_MILLIS
+        && shared.peers.all().into_iter().any(is_awaited)
+    {
+        tokio::time::sleep(MEETING_LOOK).await;
+    }
     shared.hub.has_met(|| shared.mono().min(MonoMillis(MEETING_MILLIS)));
 }
 
@@ -131,18 +138,18 @@ impl Round {
         let (sender, answers) = mpsc::unbounded_channel();
         let number = shared.hub.expect(sender, own.is_none() && !matches!(kind, Kind::Message));
         shared.hub.tardy().asked(number, shared.mono());
-        let mut peers = shared.peers.connected();
-        peers.retain(|peer| shared.peers.speaks(*peer, PUBSUB_PROTOCOL));
-        let mut missing = BTreeSet::from_iter(peers.iter().copied());
         let message = message(number);
-        if let PeerMessage::Ask(..)
-        | PeerMessage::Ports(_, PortMessage::Bulletin(_) | PortMessage::Clients(_)) = message
-        {
-            missing.extend(bridging::tell(shared, &peers, &message));
-        }
-        for untold in shared.peers.control_each(peers, &message) {
-            missing.remove(&untold);
-        }
+        let missing =
+            if let PeerMessage::Ask(..)
+            | PeerMessage::Ports(_, PortMessage::Bulletin(_) | PortMessage::Clients(_)) = message
+            {
+                accounting::send(shared, &message).into_iter().collect()
+            } else {
+                let mut peers = shared.peers.connected();
+                peers.retain(|peer| shared.peers.speaks(*peer, PUBSUB_PROTOCOL));
+                let untold = shared.peers.control_each(peers.clone(), &message);
+                peers.into_iter().filter(|peer| !untold.contains(peer)).collect()
+            };
         let began = tokio::time::Instant::now();
         Self { shared: shared.clone(), number, own, missing, began, kind, answers }
     }

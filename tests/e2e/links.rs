@@ -212,23 +212,26 @@ fn messages_go_round_a_broken_link_once_and_in_their_order() {
     let breakable = Breakable::start();
     let [mut client, mut listener] =
         [breakable.leader, 3 - breakable.leader].map(|node| breakable.cluster.client(node));
-    let mut counted = breakable.cluster.client(3 - breakable.leader);
+    let mut unlucky = breakable.cluster.client(3 - breakable.leader);
     assert!(client.line("CONFIG SET notify-keyspace-events E$").is_ok());
-    listener.line("PSUBSCRIBE *set");
-    counted.line("SUBSCRIBE counted");
-    let mut heard = || listener.read().expect("a message").items()[3].text();
+    listener.line("SUBSCRIBE set");
+    listener.line("SUBSCRIBE __keyevent@0__:set");
+    unlucky.line("PSUBSCRIBE early*");
+    assert_eq!(client.line("PUBLISH unheard x"), Reply::Integer(0));
+    let mut heard = || listener.read().ok().map(|message| message.items()[2].text());
 
     breakable.set_broken(true);
-    eventually("it is counted", || client.line("PUBLISH counted x") == Reply::Integer(1));
-    assert_eq!(client.line("PUBSUB NUMPAT"), Reply::Integer(1));
-    assert_eq!(client.line("CLIENT LIST TYPE pubsub").text().lines().count(), 2);
+    client.line("PUBLISH early x");
+    assert!(unlucky.closed(), "it has missed that, and is told by way of the third");
+    assert_eq!(client.line("PUBSUB NUMSUB set").items()[1], Reply::Integer(1));
+    assert!(client.line("CLIENT LIST TYPE pubsub").text().contains(" sub=2 "));
     for (line, message) in [
         ("PUBLISH set plain", "plain"),
         ("EVAL redis.call('publish','set','scripted') 0", "scripted"),
         ("SET event v", "event"),
     ] {
         client.line(line);
-        assert_eq!(heard(), message);
+        assert_eq!(heard().as_deref(), Some(message));
     }
     let (stop, mut sent) = (Stop::new(), 0);
     thread::scope(|scope| {
@@ -246,9 +249,12 @@ fn messages_go_round_a_broken_link_once_and_in_their_order() {
             eventually("the link stands", || page().contains(&connected));
         }
     });
-    eventually("it is heard", || client.line("PUBLISH set end") == Reply::Integer(1));
-    let numbers = Vec::from_iter(std::iter::from_fn(|| heard().parse::<u64>().ok()));
-    assert!(!numbers.is_empty() && numbers.is_sorted_by(|one, next| one < next), "of {sent}");
+    sent += 1;
+    client.line(&format!("PUBLISH set {sent}"));
+    // Those under way may be lost: then it is let go, and hears none behind them.
+    let numbers = Vec::from_iter((1..=sent).map_while(|_| heard()?.parse::<u64>().ok()));
+    assert!(numbers.iter().copied().eq(1..=numbers.len() as u64), "of {sent}: {numbers:?}");
+    assert!(numbers.len() as u64 == sent || listener.closed());
 }
 
 #[test]

@@ -1,12 +1,13 @@
 //! Publish and subscribe over all nodes.
 
 use crate::cluster::Cluster;
-use crate::gate;
 use crate::nodes::NODES;
 use crate::reply::Reply;
 use crate::resp::Client;
 use crate::stop::Stop;
 use crate::talk::{self, eventually, says};
+use crate::{gate, process};
+use nix::sys::signal::Signal;
 
 /// The texts of the next thing that a client gets.
 fn next(client: &mut Client) -> Vec<String> {
@@ -148,6 +149,38 @@ fn a_node_that_was_restarted_misses_no_listener_at_the_others() {
         for client in &mut listeners {
             assert!(is(&next(client), &["message", "news", "first"]));
         }
+    }
+}
+
+#[test]
+fn of_a_frozen_node_those_listeners_are_let_go_who_have_missed_something() {
+    let cluster = Cluster::start();
+    let listening = |node, line| {
+        let mut client = cluster.client(node);
+        client.line(line);
+        client
+    };
+    let [mut unlucky, mut spared, mut elsewhere] =
+        [(2, "SUBSCRIBE news"), (2, "PSUBSCRIBE other*"), (1, "SUBSCRIBE other")]
+            .map(|(node, line)| listening(node, line));
+    let [mut publisher, mut frozen] = [1, 2].map(|node| cluster.client(node));
+    publisher.line("PUBLISH news before");
+    assert!(is(&next(&mut unlucky), &["message", "news", "before"]));
+
+    process::signal(cluster.process(2), Signal::SIGSTOP);
+    let is_given_up =
+        |node| cluster.http_get(node, "/metrics").1.contains("connected{peer=\"2\"} 0");
+    eventually("the others have given it up", || is_given_up(1) && is_given_up(3));
+    says(&mut publisher, "PUBLISH news missed", ":0");
+    frozen.send(b"PUBLISH other meanwhile\r\n").expect("its socket takes it");
+    process::signal(cluster.process(2), Signal::SIGCONT);
+
+    assert!(is(&next(&mut elsewhere), &["message", "other", "meanwhile"]));
+    publisher.line("PUBLISH news behind");
+    assert!(unlucky.read().is_err(), "it would take itself for up to date");
+    publisher.line("PUBLISH other later");
+    for message in ["meanwhile", "later"] {
+        assert!(is(&next(&mut spared), &["pmessage", "other*", "other", message]));
     }
 }
 

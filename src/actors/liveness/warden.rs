@@ -11,7 +11,7 @@ use crate::actors::shared::Shared;
 use crate::actors::supervision::{Restarts, guarded};
 use crate::actors::tallies::Counter;
 use crate::actors::threads::LogHandle;
-use crate::actors::{beat, bridging};
+use crate::actors::{accounting, beat, bridging};
 use crate::ids::{BootId, GroupId, NodeId};
 use crate::limits;
 use crate::net::message::{PeerMessage, Pulse, RaftFrame, SCANT_PROTOCOL};
@@ -82,6 +82,7 @@ impl Warden {
     fn tick(&mut self) {
         let shared = &self.seed.shared;
         let now = shared.mono();
+        shared.life.naps.tick(now);
         let disk = self.disk.step(now, shared.disk.pulse.look(now));
         if disk.probe {
             self.seed.log.probe();
@@ -124,6 +125,7 @@ impl Warden {
         }
         if self.ticks.is_multiple_of(bridging::LOOK_TICKS) {
             bridging::look(shared);
+            accounting::look(shared);
         }
         if self.ticks.is_multiple_of(limits::METRICS_TICKS) {
             shared.disk.log_bytes.store(self.seed.log.reader().bytes(), Relaxed);

@@ -2,6 +2,7 @@
 
 use super::admin::Admin;
 use super::birth::Birthplace;
+use crate::actors::accounting;
 use crate::actors::bridging;
 use crate::actors::detours;
 use crate::actors::group::event::{Event, ReplyTo};
@@ -134,6 +135,9 @@ impl NodeInbound {
         // A stranger may ask, and be told; of what it says only tables and leads count, which carry their
         // own age.
         let counts = self.shared.kinship_of(from).counts();
+        if counts && message.has_news() {
+            self.shared.hub.accounts().heard(from);
+        }
         match message {
             PeerMessage::Found(_)
             | PeerMessage::Snapshot(_)
@@ -147,7 +151,11 @@ impl NodeInbound {
             | PeerMessage::Burdened(_)
             | PeerMessage::Scant(_)
             | PeerMessage::Bridged(_)
+            | PeerMessage::Account(_)
                 if !counts => {}
+            PeerMessage::Account(account) => {
+                self.shared.hub.settle(from, &account, self.shared.mono())
+            }
             PeerMessage::Bridged(bridged) => {
                 bridging::hear(&self.shared, from, bridged, |it, tell| self.of_clients(it, tell));
             }
@@ -339,7 +347,7 @@ impl Inbound for NodeInbound {
     }
 
     fn connected(&self, peer: NodeId, hello: &Hello, _: u16) {
-        self.shared.peers.links.opened(peer, hello.incarnation);
+        self.shared.peers.links.opened(peer, hello.incarnation, self.shared.mono());
         self.shared.hub.tardy().connected(peer, self.shared.mono());
         self.shared.life.dismissed.store(false, Relaxed);
         let _ = self.shared.life.barred_by.compare_exchange(peer.0, 0, Relaxed, Relaxed);
@@ -355,6 +363,8 @@ impl Inbound for NodeInbound {
         }
         metrics::peer_connected(peer, true);
         self.shared.transfers.link(peer, true);
+        // Before clients subscribe there who have missed nothing.
+        accounting::look(&self.shared);
         self.tell_left_behind(peer, hello);
         old_disk::tell(&self.shared, peer, self.shared.ages().told());
     }
@@ -414,6 +424,7 @@ impl Inbound for NodeInbound {
         self.shared.peers.links.closed(peer);
         self.shared.transfers.link(peer, false);
         self.shared.feeds.end(peer);
+        self.shared.hub.accounts().broken(peer);
         self.shared.finding.guesses.hear(peer, &[]);
         self.give_up_detours(peer);
         // Nobody listening is fine.

@@ -2,6 +2,7 @@
 //!
 //! Variants are only ever appended: a variant's position is its name on the wire.
 
+mod account;
 mod admin;
 mod peer;
 mod ports;
@@ -9,6 +10,7 @@ mod pubsub;
 mod unit;
 mod vitals;
 
+pub use account::{Account, Channels, Count};
 pub use admin::{
     AdminRequest, AdminResponse, Comparison, DISMISSED, GroupStatus, MemberSeen, MoveProgress,
     NO_CLUSTER, NodeStatus, RecoveryReport, ReplicaProgress, SavedPiece, SavedPlan, SecretaryState,

@@ -1,11 +1,12 @@
 //! What nodes say to each other, by lane.
 
+use super::account::Account;
 use super::ports::PortMessage;
 use super::pubsub::Tally;
 use super::unit::{Answer, Unit};
 use crate::age::Memory;
 use crate::ids::{BootId, ClusterId, Era, GroupId, Incarnation, NodeId, Term};
-use crate::kv::Question;
+use crate::kv::{News, Question};
 use crate::raft::{Message, SnapshotMeta};
 use crate::shard::{InitPlan, NodeInfo, TableStamp};
 use crate::time::UnixMillis;
@@ -161,6 +162,27 @@ pub enum PeerMessage {
     Scant(bool),
     /// Only to those who speak [`BRIDGE_PROTOCOL`].
     Bridged(Bridged),
+    /// From feature level 34 on.
+    Account(Account),
+}
+
+impl PeerMessage {
+    /// What it has for listeners.
+    pub fn news(&self) -> impl Iterator<Item = &News> {
+        let (plain, dated) = match self {
+            Self::Ask(_, Question::Publish(news)) => (std::slice::from_ref(news), &[][..]),
+            Self::Ports(_, PortMessage::Events(news)) => (&news[..], &[][..]),
+            Self::Ports(_, PortMessage::Bulletin(bulletin)) => (&[][..], &bulletin.messages[..]),
+            _ => (&[][..], &[][..]),
+        };
+        plain.iter().chain(dated.iter().map(|one| &one.news))
+    }
+
+    /// Whether it has any: such frames are [counted](Account).
+    #[must_use]
+    pub fn has_news(&self) -> bool {
+        self.news().next().is_some()
+    }
 }
 
 /// For the listeners of a node that another does not reach, by way of a third.
@@ -172,7 +194,7 @@ pub struct Bridged {
     pub to: NodeId,
     /// Begins at random with its sender's process, and rises whenever that has found a way.
     pub way: u64,
-    /// An encoded `Ask`, `Tell`, or `Ports` with events, a bulletin or a question about clients.
+    /// An encoded `Ask`, `Tell`, `Account`, or `Ports` with events, a bulletin or a question about clients.
     pub message: Bytes,
 }
 

@@ -232,7 +232,7 @@ impl Connection {
         }
         tracing::info!(
             client = %self.caller.entry.address,
-            "a client that listens is let go: it does not take its messages"
+            "a client that listens is let go: it does not take its messages, or has missed one"
         );
         Err(io::ErrorKind::ConnectionAborted.into())
     }

@@ -1,0 +1,179 @@
+//! How many frames of messages this node has had for its peers, and how many have come of theirs. A plain struct,
+//! which `accounting` drives.
+//!
+//! Frames and [accounts](Account) take one way, in order. So a peer that has had fewer frames since the last account
+//! than the next one tells has missed some.
+
+use crate::ids::NodeId;
+use crate::limits::BUCKETS;
+use crate::net::message::{Account, Channels, Count};
+use std::collections::BTreeMap;
+
+/// How a peer is reached.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Way {
+    /// It loses nothing while it stands.
+    Link,
+    /// By its [number](crate::net::message::Bridged::way). It may lose frames without a word.
+    Bridge(u64),
+}
+
+/// See the module's first lines.
+#[derive(Debug)]
+pub(super) struct Accounts {
+    count: Count,
+    /// For each place of [`Channels`], the last frame that had it.
+    used: Box<[u64]>,
+    peers: BTreeMap<NodeId, Peer>,
+}
+
+#[derive(Debug, Default)]
+struct Peer {
+    /// By which the last account has left, and every frame since.
+    way: Option<Way>,
+    /// What that has said.
+    told: Option<(Count, Option<Count>)>,
+    /// Up to which of this node's frames it has dealt with what it missed.
+    settled: Option<u64>,
+    /// Of its last account, and the frames that have come since.
+    count: Option<Count>,
+    heard: u64,
+}
+
+impl Accounts {
+    pub(super) fn new(life: u64) -> Self {
+        let used = vec![0; BUCKETS.into()].into();
+        Self { count: Count { life, frames: 0 }, used, peers: BTreeMap::new() }
+    }
+
+    /// There is a frame for all peers, whether it gets to them or not.
+    pub(super) fn add<'a>(&mut self, channels: impl Iterator<Item = &'a [u8]>) {
+        self.count.frames += 1;
+        channels.flat_map(Channels::places).for_each(|place| self.used[place] = self.count.frames);
+    }
+
+    /// Whether a frame may go this way without an account before it.
+    pub(super) fn is_unbroken(&self, to: NodeId, way: Way) -> bool {
+        self.peers.get(&to).is_some_and(|peer| peer.way == Some(way))
+    }
+
+    /// Something has not left for this peer, or may not get there.
+    pub(super) fn broken(&mut self, to: NodeId) {
+        self.peers.entry(to).or_default().way = None;
+    }
+
+    /// What has to go to a peer; `None` if it knows all that.
+    pub(super) fn render(&mut self, to: NodeId, way: Way) -> Option<Account> {
+        let peer = self.peers.entry(to).or_default();
+        // One that has settled nothing may take this node for a stranger yet, and not listen.
+        let is_whole =
+            peer.way.replace(way) == Some(way) && way == Way::Link && peer.settled.is_some();
+        let told = (self.count, peer.count);
+        if peer.told.replace(told) == Some(told) && is_whole {
+            return None;
+        }
+        let settled = peer.settled.unwrap_or(0);
+        let places = (0..self.used.len()).filter(|place| self.used[*place] > settled);
+        let channels = (!is_whole).then(|| places.collect());
+        Some(Account { count: self.count, settled: peer.count, channels })
+    }
+
+    /// A frame has come.
+    pub(super) fn heard(&mut self, from: NodeId) {
+        self.peers.entry(from).or_default().heard += 1;
+    }
+
+    /// An account has come: whether frames are missing. While this node `is_new`, nobody has listened before a peer's
+    /// first.
+    pub(super) fn settle(&mut self, from: NodeId, account: &Account, is_new: bool) -> bool {
+        let (peer, count) = (self.peers.entry(from).or_default(), account.count);
+        peer.settled = account.settled.filter(|it| it.life == self.count.life).map(|it| it.frames);
+        let heard = std::mem::take(&mut peer.heard);
+        match peer.count.replace(count) {
+            Some(last) if last.life == count.life => last.frames + heard < count.frames,
+            None if is_new => false,
+            // An account goes before the first frame, so those that were heard are of an earlier process.
+            _ => count.frames > 0,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ONE: NodeId = NodeId(1);
+    const TWO: NodeId = NodeId(2);
+
+    /// Node 1 publishes, node 2 listens.
+    struct Pair(Accounts, Accounts);
+
+    impl Pair {
+        fn new() -> Self {
+            let mut pair = Self(Accounts::new(1), Accounts::new(2));
+            pair.publish("long ago", false);
+            let first = pair.0.render(TWO, Way::Link).expect("it knows nothing");
+            assert!(Accounts::new(2).settle(ONE, &first, false), "it has had listeners meanwhile");
+            assert!(!pair.1.settle(ONE, &first, true));
+            assert_eq!(pair.look(Way::Link), None);
+            pair
+        }
+
+        fn publish(&mut self, channel: &str, arrives: bool) {
+            self.0.add([channel.as_bytes()].into_iter());
+            if arrives {
+                self.1.heard(ONE);
+            }
+        }
+
+        /// Accounts go both ways. If node 2 has missed something: whether that may be of "early", and of "late".
+        fn look(&mut self, way: Way) -> Option<[bool; 2]> {
+            let missed =
+                self.0.render(TWO, way).filter(|account| self.1.settle(ONE, account, false));
+            if let Some(account) = self.1.render(ONE, way) {
+                assert!(!self.0.settle(TWO, &account, false));
+            }
+            let channels = missed?.channels.expect("they are told");
+            Some(["early", "late"].map(|channel| channels.may_have(channel.as_bytes())))
+        }
+    }
+
+    #[test]
+    fn a_break_is_told_once_and_only_if_something_was_lost() {
+        let mut pair = Pair::new();
+        pair.publish("early", true);
+        pair.0.broken(TWO);
+        assert!(!pair.0.is_unbroken(TWO, Way::Link));
+        assert_eq!(pair.look(Way::Link), None);
+        assert!(pair.0.is_unbroken(TWO, Way::Link) && !pair.0.is_unbroken(TWO, Way::Bridge(7)));
+
+        pair.publish("late", false);
+        pair.0.broken(TWO);
+        assert!(pair.0.render(TWO, Way::Link).is_some(), "and is lost, too");
+        pair.0.broken(TWO);
+        assert_eq!([(); 2].map(|()| pair.look(Way::Link)), [Some([false, true]), None]);
+        assert_eq!((pair.0.render(TWO, Way::Link), pair.1.render(ONE, Way::Link)), (None, None));
+    }
+
+    #[test]
+    fn what_a_bridge_drops_is_noticed() {
+        let mut pair = Pair::new();
+        for (channel, arrives, missed) in
+            [("late", true, None), ("early", false, Some([true, false]))]
+        {
+            pair.publish(channel, arrives);
+            assert_eq!(pair.look(Way::Bridge(7)), missed);
+        }
+    }
+
+    #[test]
+    fn a_peer_that_has_started_again_counts_from_nothing() {
+        for (lost, missed) in [(0, None), (1, Some([false, true]))] {
+            let mut pair = Pair::new();
+            pair.publish("early", true);
+            pair.0 = Accounts::new(3);
+            (0..lost).for_each(|_| pair.publish("late", false));
+            assert_eq!(pair.look(Way::Link), missed);
+        }
+    }
+}
