@@ -22,7 +22,7 @@ use serde::de::DeserializeOwned;
 
 /// The version of the entries of a feature level, and of later ones up to the next line. All replicas know that level,
 /// and carry commands out as it says.
-const VERSIONS: [(u8, u32); 27] = [
+const VERSIONS: [(u8, u32); 28] = [
     (2, 1),
     (3, 4),
     (4, 5),
@@ -50,6 +50,7 @@ const VERSIONS: [(u8, u32); 27] = [
     (26, 31),
     (27, 32),
     (28, 33),
+    (29, 34),
 ];
 const NEWEST: u8 = VERSIONS[VERSIONS.len() - 1].0;
 const COMMAND: u8 = 0;

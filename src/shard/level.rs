@@ -40,7 +40,7 @@
 //! | 31 | entries of version 26; a small desk outlasts transactions, scripts and commands on other keys; a large leaf stays as it is beside a new one; a node that grows joins none; the list of trees that are gone has the extent of small ones; reads of streams look at fewer nodes; keys of other databases count less in a SCAN; `Command::Heard`, `At` |
 //! | 32 | entries of version 27; INFO in scripts |
 //! | 33 | entries of version 28; scripts [follow Lua](crate::lua::Limits::follows_lua); RESTORE checks the length of names, and the last id of a stream; `PortMessage::Clients` |
-//! | 34 | `PeerMessage::Account` |
+//! | 34 | entries of version 29; a string that has expired while it comes waits as a collection does; `PeerMessage::Account` |
 
 /// The newest level that this program knows.
 pub const LEVEL_NEWEST: u32 = 34;

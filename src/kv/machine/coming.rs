@@ -295,7 +295,7 @@ impl Machine {
         for bucket in ranges.buckets() {
             self.buckets.change(bucket, |state| state.ownership = Ownership::Served);
         }
-        // Of keys that have expired on the way neither group tells.
+        // Keys that have expired on the way are told of late, or below feature level 34 not at all.
         self.notes.all_changed();
         Ok(MoveReply::Done)
     }

@@ -423,8 +423,8 @@ impl Machine {
         deadline: UnixMillis,
     ) -> Result<bool, DamagedRow> {
         let Some(held) = rows.look(&data_row, Held::read).transpose()? else { return Ok(false) };
-        // A collection's may have been postponed.
-        let is_over = held.is_collection && held.deadline.is_some() && !held.is_live(deadline);
+        // It may have been postponed.
+        let is_over = held.deadline.is_some() && !held.is_live(deadline);
         let has_fields_due = held.due() != held.deadline && held.due() <= Some(self.meta.time);
         if has_fields_due && held.is_live(self.meta.time) {
             return Ok(true);

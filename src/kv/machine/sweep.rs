@@ -24,11 +24,13 @@ const FIELDS_PER_SWEEP: u64 = 4_096;
 /// Fewer of a hash whose fields have more than so many bytes on average: each is read to be removed.
 const FIELD_BYTES: u64 = 8 * 1024;
 
-/// How long a collection that is still being copied outlives its deadline at least, milliseconds.
+/// How long a key that is still being copied outlives its deadline at least, milliseconds.
 const POSTPONED_MILLIS: u64 = 1_000;
 /// From this feature level on it is twice as long each time, up to so long: a long move may have millions of them.
 const DOUBLING_LEVEL: u32 = 24;
 const POSTPONED_MILLIS_MAX: u64 = 60_000;
+/// From this one on strings do so too.
+const TELLING_LEVEL: u32 = 34;
 
 impl Machine {
     /// An entry begins.
@@ -116,8 +118,9 @@ impl Machine {
         Ok(())
     }
 
-    /// A collection that is coming may still be prolonged or get another name where it comes from: then it
-    /// needs its nodes. So it waits until then, to be removed when its bucket is served.
+    /// A key that is coming waits, to be removed when its bucket is served: unless its source has done that, nobody
+    /// has told that it expired. And a collection may still be prolonged or get another name there, and needs its
+    /// nodes then.
     fn postpone(
         &mut self,
         rows: &mut impl Rows,
@@ -125,7 +128,8 @@ impl Machine {
         time: UnixMillis,
     ) -> Result<bool, DamagedRow> {
         let held = rows.look(data_row, Held::read).transpose()?;
-        let due = held.filter(|held| held.is_collection).and_then(|held| held.due());
+        let waits = |held: &Held| held.is_collection || self.budget.level() >= TELLING_LEVEL;
+        let due = held.filter(waits).and_then(|held| held.due());
         let Some(due) = due.filter(|due| *due <= time) else { return Ok(false) };
         let wait = match self.budget.level() {
             DOUBLING_LEVEL.. => (time.0 - due.0).clamp(POSTPONED_MILLIS, POSTPONED_MILLIS_MAX),

@@ -7,7 +7,7 @@ use crate::ids::Bucket;
 use crate::kv::functions::{FunctionCommand, Libraries, Policy};
 use crate::kv::machine::tests::{Replica, START, b, bulk, del, error, get, set, set_for, words};
 use crate::kv::migration::{MoveRecord, MoveRefusal, MoveReply, Ranges};
-use crate::kv::{Command, Interest, Reply, SessionRef};
+use crate::kv::{Command, EntryBuilder, EventClasses, Interest, Reply, SessionRef};
 use crate::shard::bucket_of;
 use crate::time::UnixMillis;
 
@@ -21,6 +21,36 @@ fn no_copy_stays_of_a_key_that_expires_on_the_way() {
     pair.b.tick(100);
     pair.finish(id);
     assert!(pair.b.machine.take_notices().all_changed);
+}
+
+#[test]
+fn one_of_the_two_groups_tells_that_a_key_has_expired_on_the_way() {
+    for (level, told_there) in [(33, &[][..]), (34, &["{k}late"])] {
+        let tick = |replica: &mut Replica, millis| {
+            replica.time += millis;
+            let mut entry = EntryBuilder::new(UnixMillis(replica.time)).of_level(level);
+            entry.push_tick();
+            replica.apply(&entry.finish());
+            Vec::from_iter(replica.machine.take_notices().events.into_iter().map(|it| it.key))
+        };
+        let mut pair = Pair::new();
+        for replica in [&mut pair.a, &mut pair.b] {
+            let events = EventClasses::parse(b"Ex").unwrap();
+            replica.machine.set_interest(Interest { events, ..Interest::default() });
+        }
+        for (key, millis) in [("{k}early", 10), ("{k}late", 50), ("{k}prolonged", 50)] {
+            pair.a.run(set_for(key, "v", millis));
+        }
+        let id = pair.begin(&bucket_ranges("k"));
+        pair.copy_all(id);
+        assert!(tick(&mut pair.b, 100).is_empty());
+        assert_eq!(tick(&mut pair.a, 20), ["{k}early"]);
+        pair.a.run(set_for("{k}prolonged", "v", 5_000));
+        pair.finish(id);
+        assert!(tick(&mut pair.a, 1_000).is_empty());
+        assert_eq!(tick(&mut pair.b, 1_000), told_there);
+        assert_eq!(pair.b.read(&Command::DbSize), Reply::Integer(1));
+    }
 }
 
 #[test]
