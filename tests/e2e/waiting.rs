@@ -264,16 +264,23 @@ fn waiting_outlives_the_leader() {
 }
 
 #[test]
-fn without_a_majority_a_worker_loses_its_connection_and_others_get_an_error() {
+fn without_a_majority_those_lose_their_connection_who_could_not_tell_and_others_get_an_error() {
     let cluster = Cluster::start_plain(gate::half());
     let connect = || Client::connect_with(&cluster.plain(3), Duration::from_secs(60));
-    let (mut worker, mut other) = (connect().expect("it listens"), connect().expect("it listens"));
+    let [mut worker, mut other, mut waiting, mut listener, mut quiet] =
+        [(); 5].map(|()| connect().expect("it listens"));
+    begin(&mut waiting, "BLPOP nothing 0");
+    says(&mut listener, "SUBSCRIBE news", "subscribe");
+    eventually("it waits", || other.line("INFO clients").text().contains("blocked_clients:1"));
     [1, 2].into_iter().for_each(|node| cluster.kill(node));
+    quiet.send(b"CLIENT REPLY OFF\r\nRPUSH jobs lost\r\n").expect("it listens");
     begin(&mut other, "RPOP jobs");
     worker.send(b"PING\r\nBRPOP jobs 1\r\n").expect("it listens");
     assert_eq!(next(&mut worker), "+PONG");
     assert_eq!(worker.read().expect_err("no reply").kind(), ErrorKind::UnexpectedEof);
     assert!(other.read().expect("a reply").is_error());
+    assert_eq!([&mut waiting, &mut listener, &mut quiet].map(Client::closed), [true; 3]);
+    says(&mut other, "PING", "PONG");
 }
 
 #[test]

@@ -3,13 +3,15 @@
 use super::context::PortContext;
 use super::login::Login;
 use super::registry::Registry;
-use super::{audit, functions, sentinel};
+use super::{audit, functions, sentinel, standing};
 use crate::actors::policy::Policy;
 use crate::actors::router::Router;
 use crate::actors::shared::Shared;
 use crate::actors::tallies;
 use crate::actors::{beat, ear};
+use crate::ids::GroupId;
 use crate::kv::parse::KillFilter;
+use crate::limits::REQUEST_TIMEOUT;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -31,6 +33,7 @@ pub(super) async fn run(port: Arc<PortContext>, router: Router) {
         each_step(&shared),
         watch_policy(&port.registry, &shared),
         each_second(&port, &shared),
+        watch_majority(&port.registry, &shared),
         follow(&port.registry, &shared)
     );
 }
@@ -68,6 +71,28 @@ async fn each_second(port: &PortContext, shared: &Shared) {
         let is_dismissed = shared.is_dismissed();
         if !std::mem::replace(&mut was_dismissed, is_dismissed) && is_dismissed {
             port.registry.kill(0, &KillFilter::default());
+        }
+    }
+}
+
+/// Who listens or waits at a node that is cut off gets no error, and PING answers: so after the time in which a
+/// command gets one he is let go, and may find another node.
+async fn watch_majority(registry: &Registry, shared: &Shared) {
+    let (mut seconds, mut cut_off) = (beat::every(Duration::from_secs(1)), 0);
+    loop {
+        seconds.tick().await;
+        let is_in_touch = standing::reaches(shared, GroupId::CONFIG) || sentinel::serves(shared);
+        cut_off = if is_in_touch { 0 } else { cut_off + 1 };
+        if cut_off == REQUEST_TIMEOUT.as_secs() {
+            cut_off = 0;
+            let entries = registry.entries();
+            let clients = entries.iter().filter(|it| it.is_passive()).map(|it| it.kill()).count();
+            if clients > 0 {
+                tracing::warn!(
+                    clients,
+                    "no majority is reached: those who listen or wait are let go"
+                );
+            }
         }
     }
 }

@@ -137,6 +137,11 @@ impl Entry {
         locked(&self.about).kind()
     }
 
+    /// Whether it listens, or waits for something to take.
+    pub(super) fn is_passive(&self) -> bool {
+        self.is_blocked.load(Relaxed) || self.kind() == ClientType::PubSub
+    }
+
     pub(super) fn change(&self, change: impl FnOnce(&mut About)) {
         change(&mut locked(&self.about));
     }

@@ -87,7 +87,7 @@ pub(super) fn sends_away(caller: &Caller, error: &ReplyError) -> bool {
 }
 
 /// Whether this node is in touch with the keys. Beside the config group some will do: the rest may be lost to all nodes.
-fn serves(shared: &Shared) -> bool {
+pub(super) fn serves(shared: &Shared) -> bool {
     let Some(routing) = shared.routing() else { return false };
     let reaches = |group: &GroupId| standing::reaches(shared, *group);
     let table = routing.table();

@@ -126,8 +126,13 @@ impl Connection {
                 continue;
             }
             self.count_errors(&pending, &reply);
-            if matches!(&reply, Reply::Error(error) if sentinel::sends_away(&self.caller, error)) {
-                self.send_away();
+            if let Reply::Error(error) = &reply {
+                // After CLIENT REPLY OFF only a broken connection tells that a command may be lost.
+                let is_unheard =
+                    !pending.is_shown && (error.is_unanswered() || error.code == "TRYAGAIN");
+                if is_unheard || sentinel::sends_away(&self.caller, error) {
+                    self.send_away();
+                }
             }
             let own = brought(&pending, &reply);
             all.add(own);
