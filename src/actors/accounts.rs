@@ -38,6 +38,8 @@ struct Peer {
     /// Of its last account, and the frames that have come since.
     count: Option<Count>,
     heard: u64,
+    /// The channels of the frames and accounts that were dropped here since.
+    dropped: Option<Channels>,
 }
 
 impl Accounts {
@@ -83,11 +85,25 @@ impl Accounts {
         self.peers.entry(from).or_default().heard += 1;
     }
 
+    /// A frame or an account has come by a bridge that does not count, or not yet.
+    pub(super) fn dropped(&mut self, from: NodeId, mut channels: Channels) {
+        let peer = self.peers.entry(from).or_default();
+        peer.dropped.iter().for_each(|earlier| channels.add(earlier));
+        peer.dropped = Some(channels);
+    }
+
+    /// A frame has come by a bridge that counts: what was missed, if the account before it did not.
+    pub(super) fn bridged(&mut self, from: NodeId) -> Option<Channels> {
+        self.heard(from);
+        self.peers.get_mut(&from)?.dropped.take()
+    }
+
     /// An account has come: whether frames are missing. While this node `is_new`, nobody has listened before a peer's
     /// first.
     pub(super) fn settle(&mut self, from: NodeId, account: &Account, is_new: bool) -> bool {
         let (peer, count) = (self.peers.entry(from).or_default(), account.count);
         peer.settled = account.settled.filter(|it| it.life == self.count.life).map(|it| it.frames);
+        peer.dropped = None;
         let heard = std::mem::take(&mut peer.heard);
         match peer.count.replace(count) {
             Some(last) if last.life == count.life => last.frames + heard < count.frames,
@@ -164,6 +180,19 @@ mod tests {
             pair.publish(channel, arrives);
             assert_eq!(pair.look(Way::Bridge(7)), missed);
         }
+    }
+
+    #[test]
+    fn what_was_dropped_is_told_with_the_next_frame_unless_an_account_comes_first() {
+        let mut pair = Pair::new();
+        let channels = |name: &str| Channels::from_iter(Channels::places(name.as_bytes()));
+        ["early", "late"].into_iter().for_each(|name| pair.1.dropped(ONE, channels(name)));
+        let missed = pair.1.bridged(ONE).expect("both");
+        assert!(missed.may_have(b"early") && missed.may_have(b"late"));
+        assert_eq!(pair.1.bridged(ONE), None);
+        pair.1.dropped(ONE, channels("late"));
+        pair.look(Way::Bridge(7));
+        assert_eq!(pair.1.bridged(ONE), None);
     }
 
     #[test]

@@ -13,7 +13,9 @@ use crate::actors::shared::Shared;
 use crate::codec;
 use crate::ids::NodeId;
 use crate::kv::Question;
-use crate::net::message::{BRIDGE_PROTOCOL, Bridged, OfClients, PeerMessage, PortMessage, Tally};
+use crate::net::message::{
+    BRIDGE_PROTOCOL, Bridged, Channels, OfClients, PeerMessage, PortMessage, Tally,
+};
 use bytes::Bytes;
 use std::sync::Arc;
 
@@ -71,17 +73,19 @@ pub(super) fn hear(
         }
     };
     let message = codec::decode::<PeerMessage>(&bridged.message);
-    let has_news = message.as_ref().is_ok_and(PeerMessage::has_news);
-    let is_lost = has_news && is_late();
-    if has_news && !is_lost {
-        shared.hub.accounts().heard(from);
+    let news = message.as_ref().ok().filter(|message| message.has_news());
+    let is_lost = news.is_some() && is_late();
+    if let Some(news) = news {
+        count(shared, from, news, is_lost);
     }
     match message {
         Ok(PeerMessage::Ports(_, PortMessage::Events(_))) if is_lost => {}
         Ok(PeerMessage::Ask(number, _) | PeerMessage::Ports(number, _)) if is_lost => {
             tell(number)(shared, Tally::Numbers(Vec::new()));
         }
-        Ok(PeerMessage::Account(_)) if is_late() => {}
+        Ok(PeerMessage::Account(account)) if is_late() => {
+            account.channels.into_iter().for_each(|it| shared.hub.accounts().dropped(from, it));
+        }
         Ok(PeerMessage::Account(account)) => shared.hub.settle(from, &account, shared.mono()),
         Ok(PeerMessage::Ask(PROBE, question)) => tell(PROBE)(shared, shared.hub.answer(&question)),
         Ok(PeerMessage::Ask(number, question)) => {
@@ -101,5 +105,18 @@ pub(super) fn hear(
             shared.hub.heard(from, number, tally, shared.mono());
         }
         _ => tracing::warn!(%from, over = %peer, "a message for listeners cannot be read"),
+    }
+}
+
+/// The sender may give the link up before this node does. Then its first frames are dropped, and the account before
+/// them. Who has missed those goes when the next is heard: at each of them he would only connect again.
+fn count(shared: &Shared, from: NodeId, message: &PeerMessage, is_lost: bool) {
+    if is_lost {
+        let places = message.news().flat_map(|news| Channels::places(&news.channel));
+        return shared.hub.accounts().dropped(from, places.collect());
+    }
+    let missed = shared.hub.accounts().bridged(from);
+    if let Some(channels) = missed {
+        shared.hub.let_go(from, Some(&channels));
     }
 }

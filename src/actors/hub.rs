@@ -180,14 +180,18 @@ impl Hub {
 
     /// A peer has told how many frames of messages it has had for this node.
     pub(super) fn settle(&self, from: NodeId, account: &Account, now: MonoMillis) {
-        if !self.accounts().settle(from, account, now.0 < MEETING_MILLIS) {
-            return;
+        if self.accounts().settle(from, account, now.0 < MEETING_MILLIS) {
+            self.let_go(from, account.channels.as_ref());
         }
+    }
+
+    /// Messages of a peer on these channels, or on any, were lost.
+    pub(super) fn let_go(&self, from: NodeId, channels: Option<&Channels>) {
         let is_concerned = |(topic, name): &(Topic, Bytes), channels: &Channels| match topic {
             Topic::Pattern => channels.may_match(name),
             Topic::Channel | Topic::Sharded => channels.may_have(name),
         };
-        let (topics, channels) = (self.topics(), account.channels.as_ref());
+        let topics = self.topics();
         let missed =
             topics.iter().filter(|(topic, _)| channels.is_none_or(|it| is_concerned(topic, it)));
         let ears = BTreeMap::from_iter(missed.flat_map(|(_, ears)| ears));

@@ -38,6 +38,11 @@ impl Channels {
         [channel, &channel[..channel.len().min(START_BYTES)]].map(place)
     }
 
+    /// Those are among them, too.
+    pub fn add(&mut self, others: &Self) {
+        self.0.iter_mut().zip(&others.0).for_each(|(byte, other)| *byte |= other);
+    }
+
     /// Whether this channel may be among them.
     #[must_use]
     pub fn may_have(&self, channel: &[u8]) -> bool {
