@@ -2,7 +2,8 @@
 //!
 //! A message is brought once at most, in the order in which each publisher sent them; those of bulletins in the
 //! order of their group's log. Who does not take them is let go, so that a slow client costs a bounded amount of
-//! memory, and so do all together. So is who has missed one. What comes while listeners are behind waits with the [porter](super::porter).
+//! memory, and so do all together. Who has missed one is let go, too. What comes while listeners are behind waits with
+//! the [porter](super::porter).
 
 use super::accounts::Accounts;
 use super::brake::Brake;

@@ -31,7 +31,8 @@ pub struct Salvage {
 }
 
 impl Salvage {
-    /// Opens the replicas of these groups; of all, if none is named. One that cannot be read is left out.
+    /// Opens the replicas of these groups; of all, if none is named. One that cannot be read is left out. `with_log`:
+    /// what their states lack is taken from the log.
     ///
     /// # Errors
     /// In words for a person: it is no data directory, is in use, or has nothing to read.
