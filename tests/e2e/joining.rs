@@ -112,6 +112,8 @@ fn what_is_placed_on_a_node_that_is_away_is_refused_or_told() {
     assert!(refusal.contains("no majority without node 4"), "{refusal}");
     let late = said(&["--timeout", "5", "node", "drain", "3", "--wait"], 1);
     assert!(late.contains("node 4: is away") && late.contains("not done after 5 s"), "{late}");
+    let late = said(&["--timeout", "5", "group", "create", "--replicas", "4", "--wait"], 1);
+    assert!(late.contains("`eraftctl group create 3` with --wait"), "{late}");
 }
 
 #[test]
