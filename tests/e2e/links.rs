@@ -218,11 +218,19 @@ fn messages_go_round_a_broken_link_once_and_in_their_order() {
     listener.line("SUBSCRIBE __keyevent@0__:set");
     unlucky.line("PSUBSCRIBE early*");
     assert_eq!(client.line("PUBLISH unheard x"), Reply::Integer(0));
+    let is_counted = |client: &mut Client, channel: &str| {
+        let mut counted = breakable.cluster.client(3 - breakable.leader);
+        counted.line(&format!("SUBSCRIBE {channel}"));
+        let publish = format!("PUBLISH {channel} x");
+        eventually("it is counted", || client.line(&publish) == Reply::Integer(1));
+        assert_eq!(counted.read().expect("a message").items()[2].text(), "x");
+    };
     let mut heard = || listener.read().ok().map(|message| message.items()[2].text());
 
     breakable.set_broken(true);
     client.line("PUBLISH early x");
     assert!(unlucky.closed(), "it has missed that, and is told by way of the third");
+    is_counted(&mut client, "bridged");
     assert_eq!(client.line("PUBSUB NUMSUB set").items()[1], Reply::Integer(1));
     assert!(client.line("CLIENT LIST TYPE pubsub").text().contains(" sub=2 "));
     for (line, message) in [
@@ -255,6 +263,7 @@ fn messages_go_round_a_broken_link_once_and_in_their_order() {
     let numbers = Vec::from_iter((1..=sent).map_while(|_| heard()?.parse::<u64>().ok()));
     assert!(numbers.iter().copied().eq(1..=numbers.len() as u64), "of {sent}: {numbers:?}");
     assert!(numbers.len() as u64 == sent || listener.closed());
+    is_counted(&mut client, "mended");
 }
 
 #[test]

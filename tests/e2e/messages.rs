@@ -178,6 +178,7 @@ fn of_a_frozen_node_those_listeners_are_let_go_who_have_missed_something() {
     assert!(is(&next(&mut elsewhere), &["message", "other", "meanwhile"]));
     publisher.line("PUBLISH news behind");
     assert!(unlucky.read().is_err(), "it would take itself for up to date");
+    assert!(unlucky.closed(), "to hear nothing is not enough");
     publisher.line("PUBLISH other later");
     for message in ["meanwhile", "later"] {
         assert!(is(&next(&mut spared), &["pmessage", "other*", "other", message]));
