@@ -1,5 +1,5 @@
-//! Sends messages to all peers, and lets listeners go who have missed one. Redis loses none while a client stays
-//! connected, so programs catch up when they connect again, and only then.
+//! Sends messages to all peers, with the accounts by which their hubs (`Hub::settle`) let listeners go who have missed
+//! one. Redis loses none while a client stays connected, so programs catch up when they connect again, and only then.
 //!
 //! Must hold: behind a break an account goes before the next message. Who heard that one first would take himself
 //! for up to date, as Synapse's workers do.

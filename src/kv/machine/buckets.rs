@@ -72,7 +72,7 @@ impl BucketState {
     }
 
     /// Whether its keys of that epoch are removed when they are due. What has left is not touched: it may still be copied
-    /// as it was handed off. What is coming may go: when it is served, the time is not before this.
+    /// as it was handed off. What is coming is looked at, and mostly postponed (`sweep.rs`).
     pub(super) fn is_swept_in(&self, epoch: Epoch) -> bool {
         self.ownership != Ownership::Left && self.epoch == epoch
     }

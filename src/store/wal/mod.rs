@@ -7,6 +7,7 @@
 //!    └──────── Done ────────┘         └─► index ◄── reader ◄── any thread
 //!
 //!  start:  survey ──► replay (scan) ──► recovery ──► Recovered
+//!                          └─► remains, for who only reads (salvage)
 //! ```
 //! - Promises: what was reported as done and asked for a sync survives a power cut. What is lost
 //!   all the same (a damaged disk) is reported when the log is opened. Whatever is read is what was
