@@ -51,6 +51,10 @@ impl Salvage {
             store.journal_cut().map(|_| "the state's journal was cut where it is torn or damaged");
         let troubles = Vec::from_iter(cut.map(str::to_owned));
         let (log, doubts) = match with_log.then(|| open_log(dir)).transpose() {
+            Ok(Some(log)) if log.is_torn() => {
+                let what = "the log's end is torn; if damage did that, not a crash, the last writes are missing";
+                (Some(log), vec![what.to_owned()])
+            }
             Ok(log) => (log, Vec::new()),
             Err(why) => (None, vec![format!("the last writes may be missing: {why}")]),
         };

@@ -39,9 +39,12 @@ fn lack<D: Disk>(
     rows: &Overlay,
 ) -> Option<(RowGeneration, Index)> {
     let ((life, snapshot), (base, last)) = (stored_life(group, rows).ok()??, log.span(group)?);
-    // Else it has ended before its log heard of the snapshot, and is of another history.
-    let fits = snapshot.index <= base || log.term_at(group, snapshot.index) == Some(snapshot.term);
     let applied = Machine::open_to_read(group, life, rows).ok()??.applied();
+    // Else it has ended before its log heard of the snapshot, and is of another history. A state beyond the snapshot
+    // has come there by this log, whatever damage has taken of that.
+    let fits = snapshot.index < applied
+        || snapshot.index <= base
+        || log.term_at(group, snapshot.index) == Some(snapshot.term);
     (fits && applied < last).then_some((life, last))
 }
 

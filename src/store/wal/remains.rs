@@ -1,4 +1,4 @@
-//! A log that is only read, for salvage. Nothing is cut, so entries behind a damaged place can be had too.
+//! A log that is only read, for salvage. Entries behind a damaged place can be had too.
 
 use super::error::{OpenError, ReadError};
 use super::index::Shared;
@@ -18,6 +18,7 @@ use std::sync::Arc;
 pub struct Remains<D: Disk> {
     shared: Arc<Shared<D::File>>,
     damage: Damage,
+    is_torn: bool,
 }
 
 impl<D: Disk> Remains<D> {
@@ -33,8 +34,18 @@ impl<D: Disk> Remains<D> {
         let replay = replay(&mut segments, damaged);
         let mut replay = replay.map_err(|error| OpenError::Io { path: dir.to_owned(), error })?;
         replay.take_tail();
-        let damage = replay.index.damage();
-        Ok(Some(Self { shared: Arc::new(Shared::new(replay.index, replay.chain)), damage }))
+        let (damage, is_torn) = (replay.index.damage(), replay.torn_tail_bytes > 0);
+        Ok(Some(Self {
+            shared: Arc::new(Shared::new(replay.index, replay.chain)),
+            damage,
+            is_torn,
+        }))
+    }
+
+    /// Whether its last batch is left out: that was never synced, or was damaged since, and nothing tells which.
+    #[must_use]
+    pub fn is_torn(&self) -> bool {
+        self.is_torn
     }
 
     /// Whether something of this group may be lost.

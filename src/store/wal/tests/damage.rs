@@ -5,7 +5,7 @@ use crate::age::Reach;
 use crate::ids::{GroupId, Incarnation, Index};
 use crate::raft::Membership;
 use crate::store::disk::{Disk, File, SimDisk};
-use crate::store::wal::{Damage, Log, LogOp, LogOptions, LogWrite, Recovered, Standing};
+use crate::store::wal::{Damage, Log, LogOp, LogOptions, LogWrite, Recovered, Remains, Standing};
 use std::collections::BTreeSet;
 use std::io::IoSlice;
 use std::path::{Path, PathBuf};
@@ -74,6 +74,7 @@ fn files(disk: &SimDisk) -> Vec<PathBuf> {
 
 /// What a log may say after the disk has changed one piece of it.
 fn check(disk: &SimDisk, models: &[Model], closed: bool, what: &str) -> &'static str {
+    let remains = Remains::open(disk, Path::new(DIR), &identity()).expect("it can be read");
     let (log, recovered) = open(disk);
     let found = Model::of(&log, &recovered);
     let all = models.last().expect("the last");
@@ -92,6 +93,7 @@ fn check(disk: &SimDisk, models: &[Model], closed: bool, what: &str) -> &'static
         Damage::None => {
             // Whether the last batch was acknowledged cannot be known; that it is cut off is said.
             assert!(!closed && recovered.torn_tail_bytes > 0, "{what}: a silent loss");
+            assert!(remains.is_some_and(|it| it.is_torn()), "{what}: salvage would not say so");
             assert_eq!(found, models[models.len() - 2], "{what}: lost more than the last batch");
             "torn"
         }
