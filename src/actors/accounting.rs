@@ -45,11 +45,13 @@ impl Reached {
         has_left
     }
 
-    /// Whether an account has left, or none is needed.
+    /// Whether an account has left, or none is needed. A link that is full for a moment has room for it: else that would
+    /// count as a break, and cost messages until the lane has drained.
     fn render(self, shared: &Shared, accounts: &mut Accounts) -> bool {
-        accounts.render(self.0, self.way()).is_none_or(|account| {
-            self.send(shared, accounts, codec::encode(&PeerMessage::Account(account)).into())
-        })
+        let Some(account) = accounts.render(self.0, self.way()) else { return true };
+        let account = PeerMessage::Account(account);
+        self.1.is_none() && shared.peers.control_spare(self.0, &account).is_ok()
+            || self.send(shared, accounts, codec::encode(&account).into())
     }
 
     /// Whether a message may go. A lane that was full is left to drain, or each lost frame would cost an account.

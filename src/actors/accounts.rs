@@ -38,8 +38,28 @@ struct Peer {
     /// Of its last account, and the frames that have come since.
     count: Option<Count>,
     heard: u64,
-    /// The channels of the frames and accounts that were dropped here since.
-    dropped: Option<Channels>,
+    /// What has come since by a bridge that did not count yet.
+    early: Option<Early>,
+}
+
+/// An account that was dropped, and the frames behind it.
+#[derive(Debug)]
+struct Early {
+    count: Count,
+    frames: u64,
+    /// The channels of all that is missing, if anything is.
+    missed: Option<Channels>,
+}
+
+impl Peer {
+    /// Whether fewer frames have come than this count has.
+    fn lacks(&self, count: Count) -> bool {
+        match self.count {
+            Some(last) if last.life == count.life => last.frames + self.heard < count.frames,
+            // An account goes before the first frame, so those that were heard are of an earlier process.
+            _ => count.frames > 0,
+        }
+    }
 }
 
 impl Accounts {
@@ -85,32 +105,40 @@ impl Accounts {
         self.peers.entry(from).or_default().heard += 1;
     }
 
-    /// A frame or an account has come by a bridge that does not count, or not yet.
-    pub(super) fn dropped(&mut self, from: NodeId, mut channels: Channels) {
+    /// An account has come by a bridge that does not count, or not yet.
+    pub(super) fn dropped_account(&mut self, from: NodeId, account: Account) {
         let peer = self.peers.entry(from).or_default();
-        peer.dropped.iter().for_each(|earlier| channels.add(earlier));
-        peer.dropped = Some(channels);
+        let missed = account.channels.filter(|_| peer.lacks(account.count));
+        peer.early = Some(Early { count: account.count, frames: 0, missed });
     }
 
-    /// A frame has come by a bridge that counts: what was missed, if the account before it did not.
+    /// So has a frame. Without an account before it, the next one tells of it.
+    pub(super) fn dropped(&mut self, from: NodeId, mut channels: Channels) {
+        let Some(early) = self.peers.get_mut(&from).and_then(|it| it.early.as_mut()) else {
+            return;
+        };
+        early.missed.iter().for_each(|earlier| channels.add(earlier));
+        (early.frames, early.missed) = (early.frames + 1, Some(channels));
+    }
+
+    /// A frame has come by a bridge that counts: what was missed, if the account before it did not. The next account
+    /// does not tell that again.
     pub(super) fn bridged(&mut self, from: NodeId) -> Option<Channels> {
-        self.heard(from);
-        self.peers.get_mut(&from)?.dropped.take()
+        let peer = self.peers.entry(from).or_default();
+        peer.heard += 1;
+        let Early { count, frames, missed } = peer.early.take()?;
+        (peer.count, peer.heard) = (Some(count), frames + 1);
+        missed
     }
 
     /// An account has come: whether frames are missing. While this node `is_new`, nobody has listened before a peer's
     /// first.
     pub(super) fn settle(&mut self, from: NodeId, account: &Account, is_new: bool) -> bool {
-        let (peer, count) = (self.peers.entry(from).or_default(), account.count);
+        let peer = self.peers.entry(from).or_default();
+        let lacks = peer.lacks(account.count) && (peer.count.is_some() || !is_new);
         peer.settled = account.settled.filter(|it| it.life == self.count.life).map(|it| it.frames);
-        peer.dropped = None;
-        let heard = std::mem::take(&mut peer.heard);
-        match peer.count.replace(count) {
-            Some(last) if last.life == count.life => last.frames + heard < count.frames,
-            None if is_new => false,
-            // An account goes before the first frame, so those that were heard are of an earlier process.
-            _ => count.frames > 0,
-        }
+        (peer.count, peer.heard, peer.early) = (Some(account.count), 0, None);
+        lacks
     }
 }
 
@@ -120,6 +148,7 @@ mod tests {
 
     const ONE: NodeId = NodeId(1);
     const TWO: NodeId = NodeId(2);
+    const BRIDGE: Way = Way::Bridge(7);
 
     /// Node 1 publishes, node 2 listens.
     struct Pair(Accounts, Accounts);
@@ -142,6 +171,20 @@ mod tests {
             }
         }
 
+        fn drop_account(&mut self) {
+            self.1.dropped_account(ONE, self.0.render(TWO, BRIDGE).expect("always, by a bridge"));
+        }
+
+        fn drop_frame(&mut self, channel: &str) {
+            self.publish(channel, false);
+            self.1.dropped(ONE, Channels::from_iter(Channels::places(channel.as_bytes())));
+        }
+
+        fn bridge_frame(&mut self) -> Option<Channels> {
+            self.publish("other", false);
+            self.1.bridged(ONE)
+        }
+
         /// Accounts go both ways. If node 2 has missed something: whether that may be of "early", and of "late".
         fn look(&mut self, way: Way) -> Option<[bool; 2]> {
             let missed =
@@ -161,7 +204,7 @@ mod tests {
         pair.0.broken(TWO);
         assert!(!pair.0.is_unbroken(TWO, Way::Link));
         assert_eq!(pair.look(Way::Link), None);
-        assert!(pair.0.is_unbroken(TWO, Way::Link) && !pair.0.is_unbroken(TWO, Way::Bridge(7)));
+        assert!(pair.0.is_unbroken(TWO, Way::Link) && !pair.0.is_unbroken(TWO, BRIDGE));
 
         pair.publish("late", false);
         pair.0.broken(TWO);
@@ -178,21 +221,35 @@ mod tests {
             [("late", true, None), ("early", false, Some([true, false]))]
         {
             pair.publish(channel, arrives);
-            assert_eq!(pair.look(Way::Bridge(7)), missed);
+            assert_eq!(pair.look(BRIDGE), missed);
         }
     }
 
     #[test]
-    fn what_was_dropped_is_told_with_the_next_frame_unless_an_account_comes_first() {
+    fn what_was_dropped_is_told_once_by_the_next_frame_or_account() {
         let mut pair = Pair::new();
-        let channels = |name: &str| Channels::from_iter(Channels::places(name.as_bytes()));
-        ["early", "late"].into_iter().for_each(|name| pair.1.dropped(ONE, channels(name)));
-        let missed = pair.1.bridged(ONE).expect("both");
+        pair.publish("early", false);
+        pair.drop_account();
+        pair.drop_frame("late");
+        let missed = pair.bridge_frame().expect("both");
         assert!(missed.may_have(b"early") && missed.may_have(b"late"));
-        assert_eq!(pair.1.bridged(ONE), None);
-        pair.1.dropped(ONE, channels("late"));
-        pair.look(Way::Bridge(7));
-        assert_eq!(pair.1.bridged(ONE), None);
+        assert_eq!((pair.bridge_frame(), pair.look(BRIDGE)), (None, None));
+
+        pair.drop_account();
+        pair.drop_frame("late");
+        assert_eq!((pair.look(BRIDGE), pair.bridge_frame()), (Some([false, true]), None));
+    }
+
+    #[test]
+    fn nobody_goes_for_a_dropped_account_alone_or_for_a_frame_that_the_link_has_told_of() {
+        let mut pair = Pair::new();
+        pair.drop_account();
+        assert_eq!((pair.bridge_frame(), pair.look(BRIDGE)), (None, None));
+
+        pair.publish("late", false);
+        assert_eq!(pair.look(Way::Link), Some([false, true]));
+        pair.1.dropped(ONE, Channels::from_iter(Channels::places(b"late")));
+        assert_eq!((pair.bridge_frame(), pair.look(BRIDGE)), (None, None));
     }
 
     #[test]

@@ -84,7 +84,7 @@ pub(super) fn hear(
             tell(number)(shared, Tally::Numbers(Vec::new()));
         }
         Ok(PeerMessage::Account(account)) if is_late() => {
-            account.channels.into_iter().for_each(|it| shared.hub.accounts().dropped(from, it));
+            shared.hub.accounts().dropped_account(from, account);
         }
         Ok(PeerMessage::Account(account)) => shared.hub.settle(from, &account, shared.mono()),
         Ok(PeerMessage::Ask(PROBE, question)) => tell(PROBE)(shared, shared.hub.answer(&question)),

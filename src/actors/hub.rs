@@ -256,6 +256,11 @@ impl Hub {
         locked(&self.bridges)
     }
 
+    /// Whether a peer answers by way of a third.
+    pub(crate) fn is_bridged(&self, peer: NodeId) -> bool {
+        self.bridges().over(peer).is_some()
+    }
+
     /// The frames of messages between this node and its peers.
     pub(super) fn accounts(&self) -> MutexGuard<'_, Accounts> {
         locked(&self.accounts)

@@ -81,7 +81,8 @@ async fn watch_majority(registry: &Registry, shared: &Shared) {
     let (mut seconds, mut cut_off) = (beat::every(Duration::from_secs(1)), 0);
     loop {
         seconds.tick().await;
-        let is_in_touch = standing::reaches(shared, GroupId::CONFIG) || sentinel::serves(shared);
+        let is_in_touch =
+            standing::reaches_somehow(shared, GroupId::CONFIG) || sentinel::serves(shared);
         cut_off = if is_in_touch { 0 } else { cut_off + 1 };
         if cut_off == REQUEST_TIMEOUT.as_secs() {
             cut_off = 0;

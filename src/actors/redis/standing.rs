@@ -1,7 +1,7 @@
 //! How well this node knows the users: it may have been away while they changed.
 
 use crate::actors::shared::Shared;
-use crate::ids::GroupId;
+use crate::ids::{GroupId, NodeId};
 use crate::raft::quorum::majority;
 
 /// So long after it has first heard a peer, a node waits for the word of the config group, milliseconds: a peer that
@@ -38,10 +38,20 @@ pub(super) fn is_up_to_date(shared: &Shared) -> bool {
 
 /// Whether it hears a majority of a group's replicas.
 pub(super) fn reaches(shared: &Shared, group: GroupId) -> bool {
-    let (routing, health) = (shared.routing(), shared.health());
+    let health = shared.health();
+    has_majority(shared, group, |node| health.is_well(node))
+}
+
+/// The same, also by way of a third node.
+pub(super) fn reaches_somehow(shared: &Shared, group: GroupId) -> bool {
+    let health = shared.health();
+    has_majority(shared, group, |node| health.is_well(node) || shared.hub.is_bridged(node))
+}
+
+fn has_majority(shared: &Shared, group: GroupId, is_heard: impl Fn(NodeId) -> bool) -> bool {
+    let routing = shared.routing();
     routing.as_ref().and_then(|routing| routing.table().groups.get(&group)).is_some_and(|info| {
-        let heard =
-            info.replicas.iter().filter(|node| **node == shared.node || health.is_well(**node));
+        let heard = info.replicas.iter().filter(|node| **node == shared.node || is_heard(**node));
         heard.count() >= majority(info.replicas.len())
     })
 }
