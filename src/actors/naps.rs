@@ -17,10 +17,12 @@ pub(super) struct Naps {
 }
 
 impl Naps {
-    /// The process runs.
-    pub(super) fn tick(&self, now: MonoMillis) {
-        self.woke.store(self.woke(now).0, SeqCst);
+    /// The process runs: whether it has just woken.
+    pub(super) fn tick(&self, now: MonoMillis) -> bool {
+        let woke = self.woke(now).0;
+        let before = self.woke.swap(woke, SeqCst);
         self.ticked.store(now.0, SeqCst);
+        woke != before
     }
 
     /// When the last one has ended, or the process has started. Clients' commands may run before the next tick.
@@ -43,7 +45,7 @@ mod tests {
         let naps = Naps::default();
         for (now, woke) in [(9_000, 0), (10_000, 0), (20_000, 20_000), (20_050, 20_000)] {
             assert_eq!(naps.woke(MonoMillis(now)), MonoMillis(woke));
-            naps.tick(MonoMillis(now));
+            assert_eq!(naps.tick(MonoMillis(now)), now == woke);
         }
     }
 }

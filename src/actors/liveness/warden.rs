@@ -82,7 +82,10 @@ impl Warden {
     fn tick(&mut self) {
         let shared = &self.seed.shared;
         let now = shared.mono();
-        shared.life.naps.tick(now);
+        if shared.life.naps.tick(now) {
+            // Those who told it of changes have given up, and it takes seconds to find that out.
+            shared.trackers.all_changed();
+        }
         let disk = self.disk.step(now, shared.disk.pulse.look(now));
         if disk.probe {
             self.seed.log.probe();
