@@ -31,6 +31,10 @@ impl Memory {
         let peak = getrusage(UsageWho::RUSAGE_SELF).map_or(0, |usage| usage.max_rss() * 1024);
         let boards = if caller.tells_of_keys() { shared.boards() } else { Default::default() };
         let stats: Vec<_> = boards.values().map(|board| board.stats()).collect();
+        let programs = stats.iter().map(|stats| stats.programs).fold(Programs::default(), together);
+        // A group without buckets runs none, and its replica here hears of SCRIPT FLUSH a heartbeat late.
+        let serving = boards.values().filter(|board| !board.holdings().owned.is_empty());
+        let scripts = serving.map(|board| board.stats().programs.scripts).max().unwrap_or(0);
         let buffers = caller.port.registry.buffers().into_iter().flatten();
         Self {
             resident,
@@ -43,7 +47,7 @@ impl Memory {
             replication: shared.peers.queued_bytes(Lane::Raft)
                 + shared.peers.queued_bytes(Lane::Bulk),
             links: shared.peers.queued_bytes(Lane::Control),
-            programs: stats.iter().map(|stats| stats.programs).fold(Programs::default(), together),
+            programs: Programs { scripts, ..programs },
         }
     }
 
