@@ -90,6 +90,21 @@ fn a_transaction_finds_a_script_that_was_sent_to_another_group() {
 }
 
 #[test]
+fn a_group_that_is_made_later_knows_what_was_loaded() {
+    let mut cluster = Cluster::start_wide(gate::little(), 1, 1);
+    let text = "return redis.call('incr', KEYS[1])";
+    let name = cluster.client(1).command(&["SCRIPT", "LOAD", text]).text();
+    for words in [["join", "3", "--wait"], ["leave", "1", "--wait"]] {
+        assert!(cluster.ctl(&words).status.success(), "{words:?}");
+    }
+    let call = format!("EVALSHA {name} 1 k");
+    assert_eq!(cluster.client(1).line(&call), Reply::Integer(1));
+    cluster.stop();
+    cluster.start_again();
+    assert_eq!(cluster.client(1).line(&call), Reply::Integer(2));
+}
+
+#[test]
 fn data_in_keys_may_be_longer_than_a_key() {
     let cluster = Cluster::start_plain(gate::half());
     let data = "d".repeat(300_000);

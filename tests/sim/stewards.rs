@@ -171,7 +171,7 @@ impl World {
         for action in actions {
             match action {
                 Action::Ask { ask, source, question } => {
-                    let (errand, word) = Errand::new(question);
+                    let (errand, word) = Errand::new(question, eraft::shard::LEVEL_NEWEST);
                     let task = Task::Say { ask, source, errand, word, tries: 0 };
                     self.say((id, group, number), task);
                 }

@@ -11,7 +11,7 @@ use crate::net::seldom::Seldom;
 
 /// Asks the source; `None` if it did not answer.
 pub(super) async fn ask(router: &Router, source: GroupId, question: MoveAsk) -> Option<MoveAnswer> {
-    let (mut errand, mut word) = Errand::new(question);
+    let (mut errand, mut word) = Errand::new(question, router.level());
     loop {
         let replies = submit(router, source, work(word), Mode::Anywhere).await?;
         match errand.heard(replies.first()?) {

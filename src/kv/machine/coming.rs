@@ -141,6 +141,7 @@ impl Machine {
                     });
                 }
                 Item::Functions(libraries) => self.adopt(rows, libraries),
+                Item::Scripts(texts) => self.scripts.adopt(&texts),
                 Item::Session(piece) => {
                     self.sessions.take_in(&piece, self.meta.time, self.budget.level());
                 }
@@ -210,7 +211,7 @@ impl Machine {
                     }
                     *bucket
                 }
-                Item::Session(_) | Item::Functions(_) => continue,
+                Item::Session(_) | Item::Functions(_) | Item::Scripts(_) => continue,
             };
             if !incoming.ranges.contains(bucket) {
                 return malformed("a bucket of another move");

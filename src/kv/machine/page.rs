@@ -10,6 +10,7 @@ use crate::kv::migration::{
     Item, Mark, MoveId, MoveLook, MoveRefusal, MoveSight, Outgoing, OutgoingPhase, Page, PartPlace,
     Place, Progress, Ranges,
 };
+use crate::limits::VALUE_BYTES_MAX;
 use crate::rows::{Glance, Rows};
 use bytes::Bytes;
 
@@ -17,6 +18,8 @@ use bytes::Bytes;
 const PAGE_ITEMS_MAX: usize = 4_096;
 /// Bytes of parts that one page passes over.
 const PASSED_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// Bytes of the scripts that go along. Each move has them again.
+const SCRIPTS_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// Marks that are read for a page before it is known that more fit.
 const MARKS_AT_FIRST: usize = 64;
 
@@ -48,16 +51,34 @@ impl Machine {
     /// Answers a look at a move away from here.
     #[must_use]
     pub fn look(&self, rows: &impl Rows, look: &MoveLook) -> MoveSight {
-        match look {
-            MoveLook::Begin { to, ranges, bytes_max } => self.look_ahead(*to, ranges, *bytes_max),
-            MoveLook::Page { id, progress, bytes_max } => {
-                match self.page(rows, *id, progress, *bytes_max as usize) {
-                    Ok(page) => MoveSight::Page(page),
-                    Err(PageError::Refused(refusal)) => MoveSight::Refused(refusal),
-                    Err(trouble) => MoveSight::Failed(trouble.to_string()),
-                }
+        let page = match look {
+            MoveLook::Begin { to, ranges, bytes_max } => {
+                return self.look_ahead(*to, ranges, *bytes_max);
             }
+            MoveLook::Page { id, progress, bytes_max } => {
+                self.page(rows, *id, progress, *bytes_max as usize)
+            }
+            MoveLook::FirstPage { id, bytes_max } => self
+                .page(rows, *id, &Progress::START, *bytes_max as usize)
+                .map(|page| self.with_scripts(page)),
+        };
+        match page {
+            Ok(page) => MoveSight::Page(page),
+            Err(PageError::Refused(refusal)) => MoveSight::Refused(refusal),
+            Err(trouble) => MoveSight::Failed(trouble.to_string()),
         }
+    }
+
+    /// Adds the scripts to a first page, unless that becomes no chunk.
+    fn with_scripts(&self, mut page: Page) -> Page {
+        let room = VALUE_BYTES_MAX.saturating_sub(page.bytes as usize).min(SCRIPTS_BYTES_MAX);
+        let texts = self.scripts.most_useful(room);
+        if !texts.is_empty() && page.becomes != Progress::START {
+            let item = Item::Scripts(texts);
+            page.bytes += item.bytes() as u64;
+            page.items.push(item);
+        }
+        page
     }
 
     fn look_ahead(&self, to: GroupId, ranges: &Ranges, bytes_max: u64) -> MoveSight {

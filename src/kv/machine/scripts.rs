@@ -15,6 +15,7 @@ use crate::lua::Grammar;
 use crate::rows::Rows;
 use bytes::Bytes;
 use std::cell::Cell;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
 
@@ -128,6 +129,28 @@ impl Scripts {
         }
     }
 
+    /// Texts of so many bytes at most: first those that were used, and of each kind the newest.
+    pub(super) fn most_useful(&self, mut bytes: usize) -> Vec<Bytes> {
+        let mut known = Vec::from_iter(self.known.values());
+        known.sort_unstable_by_key(|known| Reverse((known.was_used, known.place)));
+        let mut fits =
+            |text: &Bytes| bytes.checked_sub(text.len()).map(|left| bytes = left).is_some();
+        known.into_iter().map(|known| &known.text).filter(|text| fits(text)).cloned().collect()
+    }
+
+    /// Learns the scripts of another group, as far as none of its own has to go for them.
+    pub(super) fn adopt(&mut self, texts: &[Bytes]) {
+        for text in texts {
+            let name = Digest::of(text);
+            let fits = self.known.len() < KNOWN_MAX && self.bytes + text.len() <= KNOWN_BYTES_MAX;
+            if fits && !self.known.contains_key(&name) {
+                // Else it would keep its whole entry in memory.
+                self.insert(name, self.end(), false, Bytes::copy_from_slice(text));
+                self.dirty.insert(name);
+            }
+        }
+    }
+
     /// The script that is asked for, which is learnt if its text came along.
     pub(super) fn take(&mut self, eval: &Eval, level: u32) -> Result<Prepared, ReplyError> {
         if !self.known.contains_key(&eval.name) {
@@ -218,6 +241,22 @@ impl Machine {
 mod tests {
     use super::*;
     use crate::shard::LEVEL_NEWEST;
+
+    #[test]
+    fn those_of_use_go_to_another_group_first_and_push_out_none_of_its_own() {
+        let [mut from, mut to] = [(); 2].map(|()| Scripts::default());
+        let texts =
+            |name, count| Vec::from_iter((0..count).map(|it| Bytes::from(format!("{name}{it}"))));
+        from.adopt(&texts("from", 4));
+        from.used(Digest::of(b"from1"));
+        let given = from.most_useful(17);
+        assert_eq!(given, ["from1", "from3", "from2"]);
+        to.adopt(&[texts("own", KNOWN_MAX - 2), vec![given[0].clone()]].concat());
+        to.adopt(&given);
+        let knows = |text: &str| to.known.contains_key(&Digest::of(text.as_bytes()));
+        assert_eq!(["own0", "from1", "from3", "from2"].map(knows), [true, true, true, false]);
+        assert_eq!(to.row.len(), KNOWN_MAX);
+    }
 
     #[test]
     fn scripts_that_are_of_use_are_kept() {

@@ -76,6 +76,9 @@ pub enum Item {
     },
     /// The source's functions, last of all, if it ever had any. From feature level 7 on.
     Functions(Libraries),
+    /// Texts of scripts that the source knows, in the first page: clients take the cluster for one Redis, which forgets
+    /// none while they stay connected. From feature level 35 on.
+    Scripts(Vec<Bytes>),
 }
 
 impl Item {
@@ -90,6 +93,7 @@ impl Item {
             Self::Gone { key } => FIXED + key.len(),
             Self::Emptied { .. } => FIXED,
             Self::Functions(libraries) => FIXED + libraries.bytes(),
+            Self::Scripts(texts) => FIXED + texts.iter().map(|it| FIXED + it.len()).sum::<usize>(),
             Self::Part { value, .. } => FIXED + value.as_ref().map_or(0, Bytes::len),
             Self::Session(session) => {
                 let of_replies = session.replies.iter().map(|kept| FIXED + kept.reply.bytes());

@@ -9,6 +9,9 @@ use super::state::Outgoing;
 use crate::ids::GroupId;
 use serde::{Deserialize, Serialize};
 
+/// The first feature level at which scripts go along with buckets.
+pub(super) const SCRIPTS_LEVEL: u32 = 35;
+
 /// A question.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum MoveLook {
@@ -28,6 +31,13 @@ pub enum MoveLook {
         /// How far the copy is.
         progress: Progress,
         /// How much the answer may hold; a single larger thing comes alone.
+        bytes_max: u32,
+    },
+    /// The page at [`Progress::START`], and beyond its size the source's scripts. From feature level 35 on.
+    FirstPage {
+        /// The move.
+        id: MoveId,
+        /// As for any page.
         bytes_max: u32,
     },
 }
@@ -55,6 +65,7 @@ impl MoveLook {
         match self {
             Self::Begin { ranges, .. } => FIXED + ranges.bytes(),
             Self::Page { progress, .. } => FIXED + progress.bytes(),
+            Self::FirstPage { .. } => FIXED,
         }
     }
 }

@@ -227,7 +227,7 @@ impl World {
         for action in leader.migrator.take_actions() {
             match action {
                 Action::Ask { ask, source, question } => {
-                    let (errand, word) = Errand::new(question);
+                    let (errand, word) = Errand::new(question, crate::shard::LEVEL_NEWEST);
                     leader.errands.insert(ask, (source, 1, errand));
                     let by = Asker { group, life, ask, word: 1 };
                     messages.push(Message::Word { by, to: source, word });

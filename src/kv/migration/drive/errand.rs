@@ -13,7 +13,10 @@
 
 use super::bounds::MOVE_BYTES;
 use crate::kv::Reply;
-use crate::kv::migration::{MoveAnswer, MoveAsk, MoveLook, MoveRecord, MoveReply, MoveSight};
+use crate::kv::migration::look::SCRIPTS_LEVEL;
+use crate::kv::migration::{
+    MoveAnswer, MoveAsk, MoveLook, MoveRecord, MoveReply, MoveSight, Progress,
+};
 
 /// Something to say to the source's group.
 #[derive(Clone, Debug, PartialEq)]
@@ -44,12 +47,17 @@ pub struct Errand {
 }
 
 impl Errand {
-    /// The question, and what is to be said first.
+    /// The question, and what is to be said first at this feature level.
     #[must_use]
-    pub fn new(question: MoveAsk) -> (Self, Word) {
+    pub fn new(question: MoveAsk, level: u32) -> (Self, Word) {
         let word = match question.clone() {
             MoveAsk::Begin { to, ranges, .. } => {
                 Word::Look(MoveLook::Begin { to, ranges, bytes_max: MOVE_BYTES })
+            }
+            MoveAsk::Page { id, progress, bytes_max }
+                if progress == Progress::START && level >= SCRIPTS_LEVEL =>
+            {
+                Word::Look(MoveLook::FirstPage { id, bytes_max })
             }
             MoveAsk::Page { id, progress, bytes_max } => {
                 Word::Look(MoveLook::Page { id, progress, bytes_max })
