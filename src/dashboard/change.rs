@@ -138,7 +138,11 @@ async fn prepare(
     if matches!(wish.action, Action::Cancel { .. }) {
         before.still_fits(planned_on).map_err(conflict)?;
     }
-    let command = wish.action.command(planned_on)?;
+    let mut command = wish.action.command(planned_on)?;
+    if matches!(command, ConfigCommand::DrainNode { .. }) {
+        let look = survey.look().await;
+        command = command.around(&before, |node| absence::is_away(node, &look.said));
+    }
     let after = before.after(&command).map_err(conflict)?;
     if after.groups.len() > before.groups.len() {
         let look = survey.look().await;

@@ -13,13 +13,13 @@ use super::owners::BucketRange;
 use super::plan::InitPlan;
 use super::refusal::ConfigRefusal;
 use super::settings::SettingsChange;
-use super::table::{Helper, NodeInfo, Recovery, ReplicatedLimits};
+use super::table::{Helper, NodeInfo, Recovery, ReplicatedLimits, Table};
 use crate::codec::{self, DecodeError};
 use crate::ids::{Epoch, Era, GroupId, NodeId, TableVersion};
 use crate::time::UnixMillis;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
 /// Who asked for a change.
@@ -204,6 +204,15 @@ pub enum ConfigCommand {
         /// Who goes on.
         recovery: Recovery,
     },
+    /// [`Self::DrainNode`] by somebody who knows who runs, as the table does not.
+    DrainAround {
+        /// The node.
+        node: NodeId,
+        /// These get its replicas only where no other can.
+        away: BTreeSet<NodeId>,
+        /// The version of the plan.
+        planned_on: TableVersion,
+    },
 }
 
 /// Where the replicas of a new group are to be.
@@ -234,6 +243,7 @@ impl ConfigCommand {
         match self {
             Self::RemoveNode { planned_on, .. }
             | Self::DrainNode { planned_on, .. }
+            | Self::DrainAround { planned_on, .. }
             | Self::CreateGroup { planned_on, .. }
             | Self::Join { planned_on, .. }
             | Self::Leave { planned_on, .. }
@@ -260,6 +270,22 @@ impl ConfigCommand {
         }
     }
 
+    /// The same, but a drain passes over nodes that are away, if the table's level allows for that.
+    #[must_use]
+    pub fn around(&self, table: &Table, is_away: impl Fn(NodeId) -> bool) -> Self {
+        if let Self::DrainNode { node, undo: false, planned_on } = *self {
+            let others =
+                table.nodes.keys().filter(|it| **it != node && !table.draining.contains(it));
+            let away = BTreeSet::from_iter(others.copied().filter(|it| is_away(*it)));
+            let is_needed = !away.is_empty();
+            let around = Self::DrainAround { node, away, planned_on };
+            if is_needed && around.level() <= table.feature_level {
+                return around;
+            }
+        }
+        self.clone()
+    }
+
     /// The level that brought it: below that, nodes may not be able to read it.
     #[must_use]
     pub fn level(&self) -> u32 {
@@ -268,6 +294,7 @@ impl ConfigCommand {
             Self::Configure(_) => SETTINGS_LEVEL,
             Self::Help { .. } => 7,
             Self::RecoverFrom { .. } => 14,
+            Self::DrainAround { .. } => 35,
             // `Raise` itself is only proposed where every node can read it.
             _ => 1,
         }

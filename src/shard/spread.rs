@@ -10,17 +10,29 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// `chosen` and as many nodes more as `count` takes, sorted; `None` if there are not so many.
 pub(super) fn spread(table: &Table, chosen: &[NodeId], count: usize) -> Option<Vec<NodeId>> {
+    spread_around(table, &BTreeSet::new(), chosen, count)
+}
+
+/// The same without the nodes that are `away`, if there are enough others.
+pub(super) fn spread_around(
+    table: &Table,
+    away: &BTreeSet<NodeId>,
+    chosen: &[NodeId],
+    count: usize,
+) -> Option<Vec<NodeId>> {
     let mut held: BTreeMap<NodeId, usize> = BTreeMap::new();
     for node in table.groups.values().flat_map(|info| &info.replicas) {
         *held.entry(*node).or_default() += 1;
     }
-    spread_over(&table.nodes, &table.draining, &held, chosen, count)
+    let without = |nodes| spread_over(&table.nodes, nodes, &held, chosen, count);
+    let unfit = &table.draining | away;
+    without(&unfit).or_else(|| without(&table.draining))
 }
 
-/// The same over these nodes, of which some are being drained, and which hold so many replicas already.
+/// The same over these nodes, of which some are to get nothing, and which hold so many replicas already.
 pub(super) fn spread_over(
     nodes: &BTreeMap<NodeId, NodeInfo>,
-    draining: &BTreeSet<NodeId>,
+    unfit: &BTreeSet<NodeId>,
     held: &BTreeMap<NodeId, usize>,
     chosen: &[NodeId],
     count: usize,
@@ -33,7 +45,7 @@ pub(super) fn spread_over(
             None => 0,
         };
         let free = nodes.keys().filter(|node| !replicas.contains(node));
-        let free = free.filter(|node| !draining.contains(node));
+        let free = free.filter(|node| !unfit.contains(node));
         let best = free
             .min_by_key(|node| (beside(node), held.get(node).copied().unwrap_or_default(), **node));
         replicas.push(*best?);

@@ -117,6 +117,21 @@ fn what_is_placed_on_a_node_that_is_away_is_refused_or_told() {
 }
 
 #[test]
+fn a_drain_passes_over_a_node_that_is_away() {
+    let cluster = Cluster::start_plain(gate::little());
+    let (mut fourth, _fifth) = (Newcomer::start(&cluster, 4), Newcomer::start(&cluster, 5));
+    wait_for_nodes(&cluster, 5);
+    fourth.kill();
+    cluster.wait_for_status("nobody is connected to it", LIMIT, |status| {
+        status.nodes.iter().all(|node| !node.connected.contains(&4))
+    });
+    let url = format!("http://{}/api/v1/plan", cluster.http(1));
+    let (_, planned) = post(&url, &json!({ "action": "drain", "node": 3 }), &[]);
+    let drained = ran(&cluster, &["--timeout", "60", "node", "drain", "3", "--wait"]);
+    assert_eq!(planned["groups"], drained["groups"]);
+}
+
+#[test]
 fn neither_redis_port_nor_http_make_a_group_on_a_node_that_is_away() {
     let cluster = Cluster::start_wide(gate::little(), 1, 1);
     let mut second = Newcomer::start(&cluster, 2);

@@ -83,7 +83,14 @@ impl Watch {
 pub(super) async fn leave(shared: &Shared, router: &Router, notice: Duration) {
     let emptied = async {
         let node = shared.node;
-        insist(|| config::change_newest(router, Author::Node(node), drain(node))).await?;
+        // Machines that are taken back often go together.
+        let command = || match shared.routing() {
+            Some(routing) => {
+                drain(node).around(routing.table(), |it| !shared.peers.is_connected(it))
+            }
+            None => drain(node),
+        };
+        insist(|| config::change_newest(router, Author::Node(node), command())).await?;
         while !shared.boards().is_empty() {
             sleep(LOOK).await;
         }

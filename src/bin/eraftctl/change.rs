@@ -209,12 +209,14 @@ async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answ
             Ok(after) => after,
             Err(refusal) => return refused(reach, &refusal),
         };
-        let mut document = Document::new(&before, &after, dry_run);
         let said = survey(reach, &before, &after).await;
-        if let Some(why) = stillborn(&command, (&before, &after), |it| absence::is_away(it, &said))
-        {
+        let is_away = |node| absence::is_away(node, &said);
+        if let Some(why) = stillborn(&command, (&before, &after), is_away) {
             return refused(reach, &why);
         }
+        let placed = command.around(&before, is_away);
+        let after = before.after(&placed).unwrap_or(after);
+        let mut document = Document::new(&before, &after, dry_run);
         let warnings = warnings(&before, &after, &said);
         if dry_run {
             // A plan without numbers is a plan still.
@@ -224,7 +226,7 @@ async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answ
             warnings.iter().for_each(|warning| say(warning));
             return Ok(Answer::Yes);
         }
-        match send(&client, &command).await? {
+        match send(&client, &placed).await? {
             Sent::So { version, .. } => {
                 document.version = version.0;
                 warnings.iter().for_each(|warning| say(warning));

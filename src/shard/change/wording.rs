@@ -76,6 +76,10 @@ impl fmt::Display for ConfigCommand {
             Self::RemoveNode { node, .. } => write!(f, "node remove {node}"),
             Self::DrainNode { node, undo: false, .. } => write!(f, "node drain {node}"),
             Self::DrainNode { node, undo: true, .. } => write!(f, "node drain {node}: taken back"),
+            Self::DrainAround { node, away, .. } => {
+                write!(f, "node drain {node}, while these are away: ")?;
+                named(f, &Vec::from_iter(away))
+            }
             Self::CreateGroup { group, replicas, .. } => {
                 write!(f, "group create {group}{replicas}")
             }

@@ -16,6 +16,7 @@ use super::owners::Bounds;
 use super::refusal::ConfigRefusal;
 use super::table::Table;
 use crate::ids::{GroupId, TableVersion};
+use std::collections::BTreeSet;
 
 impl Table {
     /// The table after `command`. If that changes nothing it is equal to this one, version and all.
@@ -52,7 +53,11 @@ impl Table {
             }
             ConfigCommand::DrainNode { node, undo, planned_on } => {
                 self.still_fits(*planned_on)?;
-                nodes::drain(&mut after, *node, *undo)?;
+                nodes::drain(&mut after, *node, *undo, &BTreeSet::new())?;
+            }
+            ConfigCommand::DrainAround { node, away, planned_on } => {
+                self.still_fits(*planned_on)?;
+                nodes::drain(&mut after, *node, false, away)?;
             }
             ConfigCommand::CreateGroup { group, replicas, planned_on } => {
                 self.still_fits(*planned_on)?;
@@ -82,7 +87,7 @@ impl Table {
             ConfigCommand::Raise(level) => settings::raise(&mut after, *level),
             ConfigCommand::Configure(change) => settings::change(&mut after, change)?,
             ConfigCommand::Help { node, jobs } => {
-                nodes::drain(&mut after, *node, false)?;
+                nodes::drain(&mut after, *node, false, &BTreeSet::new())?;
                 helpers::employ(&mut after, *node, jobs)?;
             }
             ConfigCommand::PreferLeader { group, node } => {

@@ -5,8 +5,9 @@ use crate::ids::{GroupId, NodeId};
 use crate::limits;
 use crate::shard::bounds::NODES_MAX;
 use crate::shard::refusal::ConfigRefusal;
-use crate::shard::spread::{leader, spread};
+use crate::shard::spread::{leader, spread_around};
 use crate::shard::table::{GroupInfo, NodeInfo, Table};
+use std::collections::BTreeSet;
 
 /// Fewer replicas than this are no way to let a node go.
 const REPLICAS_KEPT_MIN: usize = 3;
@@ -78,7 +79,12 @@ pub(super) fn add(table: &mut Table, node: NodeId, info: &NodeInfo) -> Result<()
 
 /// A node is to be emptied: other nodes are to hold its replicas, and it helps no group any more. Where
 /// there is no other node a group of many replicas makes do with fewer.
-pub(super) fn drain(table: &mut Table, node: NodeId, undo: bool) -> Result<(), ConfigRefusal> {
+pub(super) fn drain(
+    table: &mut Table,
+    node: NodeId,
+    undo: bool,
+    away: &BTreeSet<NodeId>,
+) -> Result<(), ConfigRefusal> {
     if !table.nodes.contains_key(&node) {
         return Err(ConfigRefusal::UnknownNode(node));
     }
@@ -94,7 +100,7 @@ pub(super) fn drain(table: &mut Table, node: NodeId, undo: bool) -> Result<(), C
         let info = &table.groups[&group];
         let (count, led) = (info.replicas.len(), info.preferred_leader);
         let stay: Vec<NodeId> = info.replicas.iter().copied().filter(|one| *one != node).collect();
-        let replicas = match spread(table, &stay, count) {
+        let replicas = match spread_around(table, away, &stay, count) {
             Some(replicas) => replicas,
             None if stay.len() >= REPLICAS_KEPT_MIN => stay,
             None => {

@@ -229,6 +229,19 @@ fn groups_are_made_where_they_are_wanted() {
 }
 
 #[test]
+fn a_drain_takes_a_node_that_is_away_only_for_want_of_others() {
+    let founding = InitPlan { replication: 3, ..plan(3, 2) };
+    let table = done(&done(&Table::found(&founding).expect("a good plan"), add(4)), add(5));
+    let heirs = |feature_level, away: &[u32]| {
+        let table = Table { feature_level, ..table.clone() };
+        let drained = done(&table, drain(3).around(&table, |node| away.contains(&node.0)));
+        Vec::from_iter(drained.groups.values().map(|info| info.replicas[2].0))
+    };
+    assert_eq!([heirs(35, &[4]), heirs(35, &[3, 5])], [[5; 3], [4; 3]]);
+    assert_eq!([heirs(35, &[]), heirs(35, &[4, 5]), heirs(34, &[4])], [[4, 5, 4]; 3]);
+}
+
+#[test]
 fn a_node_comes_is_emptied_and_goes_for_good() {
     let founding = InitPlan { replication: 3, ..plan(3, 2) };
     let table = Table::found(&founding).expect("a good plan");

@@ -58,6 +58,7 @@ fn row(request: &AdminRequest) -> [Verdict; 3] {
             | Change::SetHelper { .. }
             | Change::RemoveNode { .. }
             | Change::DrainNode { .. }
+            | Change::DrainAround { .. }
             | Change::CreateGroup { .. }
             | Change::Join { .. }
             | Change::Leave { .. }
@@ -153,6 +154,7 @@ mod tests {
         ("Configure", "a..."),
         ("Help", "...."),
         ("RecoverFrom", "...."),
+        ("DrainAround", "a..."),
     ];
 
     /// The question of this number, all of whose fields are nothing; `None` if there is none.
