@@ -191,6 +191,8 @@ impl Large {
                 // XCLAIM forgets what is pending there of an entry that was deleted, here as on Redis.
                 Part::Pending(at, Delivery { time, count }) => {
                     let (group, consumer) = (&self.group, &self.consumer);
+                    // RETRYCOUNT takes no more, and a claim counts on from there.
+                    let count = count.min(i64::MAX.cast_unsigned());
                     let (at, time, count) = (id(at), word(time), word(count));
                     commands.push(words([
                         b"XCLAIM",
