@@ -8,7 +8,7 @@ use crate::actors::router::{Mode, Router, Target};
 use crate::kv::functions::{FunctionCommand, HOME, Policy, Spreading, file_of, no_library};
 use crate::kv::{Reply, ReplyError};
 use crate::net::message::{Ask, Work};
-use crate::shard::SETTINGS_LEVEL;
+use crate::shard::{SETTINGS_LEVEL, Table};
 use std::time::Duration;
 
 /// Between two looks whether a change may have been left half done.
@@ -45,9 +45,10 @@ async fn spread(router: &Router, spreading: &mut Spreading) -> Result<(), ReplyE
 }
 
 /// Ends what nodes have left half done. Who leads the deciding group spreads its libraries anew when it has come to
-/// lead, and whenever a node has gone or started. Runs for as long as the node does.
+/// lead, and whenever a node has gone or started, or a group was recovered. Runs for as long as the node does.
 pub(super) async fn catch_up(router: &Router) {
     let (mut seen, mut spreading, mut looks) = (None, Spreading::default(), beat::every(LOOK));
+    let mut recoveries = 0;
     loop {
         looks.tick().await;
         if !router.leads(HOME) || router.level() < SETTINGS_LEVEL {
@@ -60,6 +61,12 @@ pub(super) async fn catch_up(router: &Router) {
         if boots != seen {
             seen = boots;
             spreading.renew();
+        }
+        let eras = |table: &Table| table.groups.values().map(|info| info.era().number).sum();
+        let now = router.routing().map_or(0, |routing| eras(routing.table()));
+        if std::mem::replace(&mut recoveries, now) != now {
+            // That one may have lost what had reached all.
+            spreading = Spreading::default();
         }
         // All libraries go into the log of each group.
         let has_room = health.have_all_room();
