@@ -152,10 +152,10 @@ impl LogHandle {
         &self,
         group: GroupId,
         generation: Generation,
-        entry: Entry,
+        entries: Vec<Entry>,
         hard_state: HardState,
     ) -> Result<(), String> {
-        let (entries, hard_state) = (vec![entry], Some(hard_state));
+        let hard_state = Some(hard_state);
         self.write(vec![LogWrite { entries, hard_state, ..empty(group, generation) }]).await
     }
 

@@ -8,6 +8,7 @@ use serde_json::Value;
 
 use crate::cluster::Cluster;
 use crate::ctl;
+use crate::gate;
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::reply::Reply;
@@ -125,6 +126,47 @@ fn a_group_that_lost_its_majority_goes_on_and_its_past_is_refused() {
     read_in_time(&cluster, LOST[0], "after");
     read(&cluster, LOST[0], "kept", true);
     read(&cluster, LOST[0], "lost", false);
+}
+
+#[test]
+fn a_move_begins_anew_when_its_source_was_recovered() {
+    let mut cluster = Cluster::start_wide(gate::little(), 5, 1);
+    let done = |nodes: &Nodes, line: &str| {
+        let done =
+            nodes.ctl(&Vec::from_iter(["--timeout", "60"].into_iter().chain(line.split(' '))));
+        assert!(done.status.success(), "{line}: {}\n{}", outside::text(&done), nodes.node_logs());
+    };
+    let mut client = cluster.client(1);
+    let slot = client.line("CLUSTER KEYSLOT a").integer();
+    done(&cluster, "group create 2 --replicas 3,4,5 --wait");
+    done(&cluster, &format!("move {slot} 2 --wait"));
+    let library = |answer| {
+        format!("#!lua name=l\nredis.register_function('f', function() return {answer} end)")
+    };
+    assert!(!client.command(&["FUNCTION", "LOAD", &library(1)]).is_error());
+    write(&cluster, 1, &format!("{{a}}{:2000}", "kept"));
+    cluster.wait_for_status("node 3 has it all", Duration::from_secs(30), |status| {
+        status.group(2).replicas.iter().all(|it| it.applied == status.group(2).commit())
+    });
+    cluster.kill(SURVIVOR);
+    eventually("the others go on", || client.line("SET {a}lost v").is_ok());
+    assert!(!client.command(&["FUNCTION", "LOAD", "REPLACE", &library(2)]).is_error());
+    done(&cluster, "rate 1KB");
+    done(&cluster, &format!("move {slot} 1"));
+    eventually("the copy has begun", || {
+        client.line("INFO cluster").text().contains("phase=copying")
+    });
+    [4, 5].into_iter().for_each(|node| cluster.kill(node));
+    cluster.revive(SURVIVOR);
+    goes_on(&cluster, 2);
+    write(&cluster, 1, "{a}after");
+    eventually("it has the functions of the others", || {
+        client.line("FCALL f 1 a") == Reply::Integer(2)
+    });
+    done(&cluster, "rate unlimited");
+    done(&cluster, &format!("move {slot} 1 --wait"));
+    read(&cluster, 1, "{a}after", true);
+    assert_eq!(client.line("DBSIZE").integer(), 2 * KEYS as i64);
 }
 
 /// A cluster that has lost two nodes.

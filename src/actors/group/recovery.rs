@@ -7,7 +7,7 @@ use super::event::Lead;
 use super::message::{Survivor, token};
 use crate::ids::{Era, NodeId, Term};
 use crate::net::message::PeerMessage;
-use crate::raft::{Decree, Role};
+use crate::raft::Role;
 use crate::store::wal::LogOp;
 use crate::time::MonoMillis;
 use actix::prelude::*;
@@ -49,7 +49,7 @@ impl GroupActor {
             (Some(_), Some(core)) => core.driver.decree(era).map_err(|error| error.to_string()),
             _ => Err("the replica is not up".to_owned()),
         };
-        let Decree { entry, hard_state } = match decree {
+        let (entries, hard_state) = match decree {
             Ok(decree) => decree,
             Err(trouble) => {
                 let _ = reply.send(Err(trouble));
@@ -58,13 +58,13 @@ impl GroupActor {
         };
         let group = self.seed.group;
         tracing::warn!(
-            %group, %era, index = %entry.index,
+            %group, %era, index = %hard_state.commit,
             "the group goes on with this replica alone, because a person says that its majority is lost"
         );
         // From here on this life promises nothing.
         self.retire(None, context);
         let (log, generation) = (self.seed.log.clone(), self.generation);
-        let writing = async move { log.decree(group, generation, entry, hard_state).await };
+        let writing = async move { log.decree(group, generation, entries, hard_state).await };
         let writing = writing.into_actor(self).map(move |written, actor, context| {
             if actor.generation != generation {
                 return;

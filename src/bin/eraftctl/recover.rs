@@ -113,8 +113,9 @@ fn text(report: &RecoveryReport) -> String {
         "If any of them can be brought back with its disk, do that instead. Else stop them before you go\n\
          on: a majority of them that comes back and is reached by clients, but not by this node, could serve\n\
          a second group of the same name. Wipe a disk only if no other group needs it.\n\
-         A node whose log of this group is damaged may run on. That replica is then deleted: to keep what\n\
-         it has, copy the node's directory first."
+         A node whose log of this group is damaged may run on. That replica is then deleted, and so are\n\
+         the copies of the group's observers, which may have the lost writes: to keep one, copy that node's\n\
+         directory first."
             .into(),
     );
     lines.push(

@@ -11,6 +11,9 @@ use crate::kv::migration::{
 };
 use crate::shard::TableStamp;
 
+/// Each era has so many numbers for its moves: more than thirty a second take in a year.
+const MOVES_PER_ERA: u64 = 1_000_000_000;
+
 impl Machine {
     /// Which of these buckets may go in one move: those that are served and in no move, in order, until
     /// they hold so many bytes together. Empty ones cost nothing, a single larger one goes alone.
@@ -103,6 +106,18 @@ impl Machine {
         let gone = self.moves.change().outgoing.remove(&id.number).expect("just seen");
         for bucket in gone.ranges.buckets() {
             self.buckets.change(bucket, |state| state.ownership = Ownership::Served);
+        }
+        Ok(MoveReply::Done)
+    }
+
+    pub(super) fn end_lost_moves(&mut self, era: u32) -> Step {
+        let (source, moves) = (self.layout.group, self.moves.change());
+        let first = u64::from(era) * MOVES_PER_ERA;
+        moves.last = moves.last.max(first);
+        let is_lost =
+            |(number, it): &(u64, &Outgoing)| *number <= first && it.phase == OutgoingPhase::Moving;
+        for number in Vec::from_iter(moves.outgoing().filter(is_lost).map(|(number, _)| number)) {
+            self.cancel_move(MoveId { source, number })?;
         }
         Ok(MoveReply::Done)
     }

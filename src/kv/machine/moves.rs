@@ -35,6 +35,7 @@ impl Machine {
             MoveRecord::Accept { id, handoff } => self.accept(id, handoff),
             MoveRecord::Discard { id } => self.discard(id),
             MoveRecord::Close { id } => self.close(id),
+            MoveRecord::Recovered { era } => self.end_lost_moves(era),
         };
         Ok(step.unwrap_or_else(MoveReply::Refused))
     }

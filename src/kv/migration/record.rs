@@ -46,7 +46,7 @@ pub enum MoveRecord {
         to: GroupId,
         /// The buckets.
         ranges: Ranges,
-        /// The source's highest epoch of them.
+        /// The source's highest epoch of them, or the table's if that is higher.
         epoch: Epoch,
         /// The source's entry that began the move.
         begun: Index,
@@ -80,6 +80,12 @@ pub enum MoveRecord {
     Close {
         /// The move.
         id: MoveId,
+    },
+    /// *Source.* The group goes on from one replica, and may have lost entries of which destinations have copies: all
+    /// moves are over that are not handed off, also those that it has never heard of. From feature level 35 on.
+    Recovered {
+        /// The number of the era that begins.
+        era: u32,
     },
 }
 
@@ -164,7 +170,8 @@ impl MoveRecord {
             | Self::Forget { .. }
             | Self::Accept { .. }
             | Self::Discard { .. }
-            | Self::Close { .. } => FIXED,
+            | Self::Close { .. }
+            | Self::Recovered { .. } => FIXED,
         }
     }
 

@@ -5,13 +5,19 @@ use super::Driver;
 use crate::actors::group::event::Event;
 use crate::actors::group::event::Lead;
 use crate::actors::group::freshness::Freshness;
+use crate::actors::group::payload::PayloadKind;
 use crate::actors::liveness::Health;
 use crate::ids::{Era, Generation, GroupId, Index, NodeId};
+use crate::kv::EntryBuilder;
+use crate::kv::migration::MoveRecord;
 #[cfg(doc)]
 use crate::raft::Raft;
-use crate::raft::{Decree, DecreeError, Membership, Role, Status};
-use crate::time::MonoMillis;
+use crate::raft::{Decree, DecreeError, Entry, EntryKind, HardState, Membership, Role, Status};
+use crate::time::{MonoMillis, UnixMillis};
 use std::sync::Arc;
+
+/// The first feature level with [`MoveRecord::Recovered`].
+const RECOVERED_LEVEL: u32 = 35;
 
 impl Driver {
     /// The life of this driver: completions of another are dropped.
@@ -32,12 +38,23 @@ impl Driver {
         self.caretaker.forgetful(self.raft.membership(), now)
     }
 
-    /// What lets this replica go on alone in a later era; see [`Raft::decree`].
+    /// What lets this replica go on alone in a later era: see [`Raft::decree`]. In the same write its moves end, before
+    /// any destination can go on with a copy of what is lost.
     ///
     /// # Errors
     /// When it cannot.
-    pub fn decree(&self, era: Era) -> Result<Decree, DecreeError> {
-        self.raft.decree(self.raft.membership().disk(self.node), era)
+    pub fn decree(&self, era: Era) -> Result<(Vec<Entry>, HardState), DecreeError> {
+        let disk = self.raft.membership().disk(self.node);
+        let Decree { entry, hard_state } = self.raft.decree(disk, era)?;
+        if self.kind != PayloadKind::Keys || self.level < RECOVERED_LEVEL {
+            return Ok((vec![entry], hard_state));
+        }
+        // It leaves the replicated time as it is.
+        let mut payload = EntryBuilder::new(UnixMillis(0)).of_level(self.level);
+        payload.push_move(&MoveRecord::Recovered { era: era.number });
+        let (index, term) = (entry.index.next(), entry.term);
+        let ending = Entry { index, term, kind: EntryKind::Normal, data: payload.finish() };
+        Ok((vec![entry, ending], HardState { commit: index, ..hard_state }))
     }
 
     /// Who leads, as far as this replica knows.

@@ -121,12 +121,12 @@ impl Migrator {
         if to != self.group || self.jobs.contains_key(&id) {
             return self.giver(id.source).begin_backoff.failed(now);
         }
-        let goal = self.goal.as_ref();
-        if goal.is_none_or(|goal| goal.intent(id.source, &ranges) == Intent::Drop) {
+        let goal = self.goal.as_ref().filter(|it| it.intent(id.source, &ranges) != Intent::Drop);
+        let Some(epoch) = goal.map(|goal| goal.epoch(&ranges).max(epoch)) else {
             let question = MoveAsk::Cancel { id };
             self.ask(now, id.source, About::Stray, question, (0, 0));
             return;
-        }
+        };
         let coming = self.jobs.values().map(|job| &job.ranges);
         if coming.chain(&self.going).any(|other| common(other, &ranges) > 0) {
             // Until that is over it cannot come; it is asked for again then.

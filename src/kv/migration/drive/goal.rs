@@ -1,7 +1,7 @@
 //! What the config table wants of the group that takes.
 
 use super::bounds::{MOVES_AT_A_TIME, MOVES_PER_SOURCE};
-use crate::ids::GroupId;
+use crate::ids::{Epoch, GroupId};
 use crate::kv::migration::Ranges;
 use crate::shard::{BucketRange, Table, TableStamp};
 use std::collections::BTreeMap;
@@ -25,6 +25,8 @@ pub struct Goal {
     pub table: TableStamp,
     /// What is to come; of each source any number.
     pub wanted: Vec<Wanted>,
+    /// In which epochs those buckets were last told to be owned.
+    pub epochs: Vec<(BucketRange, Epoch)>,
     /// What all moves to this group may take together, bytes per second.
     pub bytes_per_second: Option<u64>,
     /// Moves at a time.
@@ -51,6 +53,7 @@ impl Goal {
         Self {
             table,
             wanted,
+            epochs: Vec::new(),
             bytes_per_second: None,
             moves_max: MOVES_AT_A_TIME,
             moves_per_source_max: MOVES_PER_SOURCE,
@@ -68,8 +71,18 @@ impl Goal {
             let ranges = Ranges::of(ranges.iter().flat_map(|range| range.buckets()))?;
             Some(Wanted { ranges, source, paused: table.moves.is_paused(source, group) })
         });
+        let desired = table.owners.runs().iter().filter(|run| run.owner.desired == Some(group));
+        let epochs = desired.filter_map(|run| Some((run.range, run.owner.actual?.epoch))).collect();
         let bytes_per_second = table.moves.bytes_per_second;
-        Self { bytes_per_second, ..Self::new(table.stamp(), wanted.collect()) }
+        Self { epochs, bytes_per_second, ..Self::new(table.stamp(), wanted.collect()) }
+    }
+
+    /// The highest epoch that the table has of these buckets. A source that was recovered may have lost it, and the
+    /// table hears of a new owner only in a higher one.
+    pub(super) fn epoch(&self, ranges: &Ranges) -> Epoch {
+        let is_met = |range: &BucketRange| range.buckets().any(|bucket| ranges.contains(bucket));
+        let met = self.epochs.iter().filter(|(range, _)| is_met(range));
+        met.map(|(_, epoch)| *epoch).max().unwrap_or_default()
     }
 
     /// What is to become of a move of these buckets.

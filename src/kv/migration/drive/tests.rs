@@ -9,7 +9,7 @@ use crate::kv::migration::{
     Incoming, IncomingPhase, Item, MoveAnswer, MoveAsk, MoveId, MoveRecord, MoveRefusal, MoveReply,
     Moves, Outgoing, OutgoingPhase, Progress, Ranges,
 };
-use crate::shard::TableStamp;
+use crate::shard::{BucketRange, TableStamp};
 use crate::time::{MonoMillis, UnixMillis};
 use source::Source;
 use std::collections::BTreeMap;
@@ -418,6 +418,20 @@ fn a_move_that_is_wanted_no_more_is_given_up_unless_it_is_handed_off() {
     bench.follow(Goal { wanted: Vec::new(), ..goal });
     bench.run(100);
     assert!(bench.count("cancel") == 0 && bench.accepted == 1 && bench.moves.is_empty());
+}
+
+#[test]
+fn buckets_come_in_a_higher_epoch_than_the_table_has_though_their_source_has_lost_that() {
+    for (told, pulled) in [(1_000, Epoch(3)), (1_001, Epoch(1))] {
+        let mut bench = Bench::new(&[(1, Source::new(1, 10))]);
+        let range = BucketRange { first: Bucket(told), last: Bucket(told) };
+        bench.follow(Goal { epochs: vec![(range, Epoch(3))], ..bench.goal(1) });
+        let (_, ask, source, question) = bench.asks.remove(0);
+        let begun = bench.answer(source, question);
+        bench.migrator.answered(bench.now, ask, begun);
+        bench.act();
+        assert!(matches!(bench.log[0].2[..], [MoveRecord::Pull { epoch, .. }] if epoch == pulled));
+    }
 }
 
 #[test]

@@ -52,6 +52,26 @@ fn a_move_that_is_given_up_leaves_nothing_behind() {
 }
 
 #[test]
+fn a_recovery_ends_all_moves_that_are_not_handed_off_and_gives_no_number_twice() {
+    let mut pair = Pair::new();
+    let [moving, handed_off] = ["a", "b"].map(|key| pair.begin(&bucket_ranges(key)));
+    pair.copy_all(handed_off);
+    hand_off(&mut pair.a, &pair.b, handed_off);
+    let unheard_of = MoveId { number: 77, ..moving };
+    let recovered = MoveRecord::Recovered { era: 1 };
+    assert_eq!(pair.a.step(&recovered), MoveReply::Done);
+    for id in [moving, unheard_of] {
+        let step = MoveRecord::Handoff { id, destination: Progress::START };
+        assert_eq!(refusal(pair.a.step(&step)), MoveRefusal::Over(id));
+    }
+    pair.finish(handed_off);
+    assert_eq!(pair.b.step(&MoveRecord::Discard { id: moving }), MoveReply::Done);
+    let anew = pair.begin(&bucket_ranges("a"));
+    assert_eq!(pair.a.step(&recovered), MoveReply::Done, "said again it changes nothing");
+    pair.finish(anew);
+}
+
+#[test]
 fn late_copies_of_a_finished_moves_steps_change_nothing() {
     let mut pair = Pair::new();
     pair.a.run(set("{k}1", "old"));
