@@ -202,6 +202,12 @@ impl Policies {
         }
     }
 
+    /// When it has last heard nobody for a while; `None` if never.
+    pub(crate) fn out_of_touch_at(&self, now: MonoMillis) -> Option<MonoMillis> {
+        let woken_at = Some(self.woken_at.load(Ordering::Acquire)).filter(|at| *at > 0);
+        if self.is_in_silence(now) { Some(now) } else { woken_at.map(MonoMillis) }
+    }
+
     /// Whether none are known, or a peer may know newer ones.
     pub(crate) fn is_behind(&self, now: MonoMillis) -> bool {
         !self.has_any.load(Ordering::Acquire) || now.0 < self.doubt_until.load(Ordering::Acquire)

@@ -5,9 +5,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
+use nix::sys::signal::Signal;
+
 use crate::cluster::Cluster;
 use crate::counting;
 use crate::gate;
+use crate::newcomer::{Newcomer, wait_for_nodes};
 use crate::nodes::{NODES, Nodes};
 use crate::process;
 use crate::resp::Client;
@@ -82,6 +85,9 @@ fn a_write_is_not_sent_again_for_a_client_whose_time_is_out() {
     let mut cluster = Cluster::start_plain(gate::half());
     let leader = cluster.wait_until_settled().group(1).leader.expect("somebody leads");
     let (node, third) = (leader % NODES + 1, (leader + 1) % NODES + 1);
+    // A node that hears nobody takes every closed side for a client that has gone.
+    let _company = Newcomer::start(&cluster, 4);
+    wait_for_nodes(&cluster, 4);
     let names = ["goes", "goes-too", "reads", "stays"];
     let [mut goes, mut goes_too, mut reads, mut stays] = names.map(|name| {
         let mut client = cluster.client(node);
@@ -101,6 +107,40 @@ fn a_write_is_not_sent_again_for_a_client_whose_time_is_out() {
     assert_eq!(next(&mut reads), ":1");
     eventually("they have left", || !stays.line("CLIENT LIST").text().contains("name=goes"));
     says(&mut stays, "INCR given-up", ":1");
+}
+
+#[test]
+fn a_node_that_wakes_does_not_overwrite_what_its_clients_have_done_elsewhere() {
+    let cluster = Cluster::start_plain(gate::little());
+    let leader = cluster.wait_until_settled().group(1).leader.expect("somebody leads");
+    let frozen = leader % NODES + 1;
+    let [mut old, mut queued, mut patient] = [(); 3].map(|()| cluster.client(frozen));
+    [&mut old, &mut patient].into_iter().for_each(|client| says(client, "PING", "+PONG"));
+    ["MULTI", "DEL state"].into_iter().for_each(|line| _ = queued.line(line));
+    process::signal(cluster.process(frozen), Signal::SIGSTOP);
+    let mut new = cluster.client(frozen);
+    // They keep the other side open only to learn what becomes of it.
+    for (client, last) in
+        [(&mut old, "SET state old"), (&mut new, "DEL state"), (&mut queued, "EXEC")]
+    {
+        client.send_last(format!("{last}\r\n").as_bytes()).expect("its socket takes it");
+    }
+    patient.send(b"INCR patient\r\n").expect("its socket takes it");
+    let lost = format!("connected{{peer=\"{frozen}\"}} 0");
+    eventually("it is given up", || cluster.http_get(leader, "/metrics").1.contains(&lost));
+    let mut elsewhere = cluster.client(leader);
+    says(&mut elsewhere, "SET state done", "+OK");
+    process::signal(cluster.process(frozen), Signal::SIGCONT);
+
+    for client in [&mut old, &mut new, &mut queued] {
+        assert!(next(client).contains("(not done)"));
+    }
+    assert_eq!(next(&mut patient), ":1");
+    says(&mut elsewhere, "GET state", "done");
+    eventually("it serves those again who close their side at once", || {
+        let mut client = cluster.client(frozen);
+        client.send_last(b"SET state later\r\n").is_ok() && next(&mut client) == "+OK"
+    });
 }
 
 fn write_until_ok(nodes: &Nodes, node: u16, key: &str, done: &AtomicBool) {

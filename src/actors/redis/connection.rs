@@ -18,6 +18,7 @@ mod waits;
 
 use super::caller::Caller;
 use super::held::Held;
+use super::lateness::Lateness;
 use super::output::Output;
 use super::registry::Registry;
 use super::silence::Silence;
@@ -184,6 +185,7 @@ pub(super) struct Connection {
     /// It ends while its client may still be sending.
     lingers: bool,
     silence: Silence,
+    lateness: Lateness,
     /// READONLY was sent: reads are answered for all groups that have a replica here.
     readonly: bool,
     /// On the cluster port: the groups that have served it since it last had nothing under way, or whose keys
@@ -212,6 +214,7 @@ impl Connection {
         let value_size = ValueSize::unknown(caller.router.value_bytes_max());
         let listening = Listening::new(shared.clone(), caller.entry.clone());
         let answers = Held::new(caller.port.registry.answers.clone());
+        let lateness = Lateness::new(shared.mono());
         Self {
             caller,
             shared,
@@ -221,6 +224,7 @@ impl Connection {
             closing: false,
             lingers: false,
             silence: Silence::default(),
+            lateness,
             readonly: false,
             served_by: Few::new(),
             no_touch: false,
@@ -249,6 +253,8 @@ impl Connection {
             let Taken { requests, trouble, starved, .. } =
                 self.take(&mut decoder, &mut inlet, &mut output).await;
             if !requests.is_empty() {
+                let now = self.shared.mono();
+                self.lateness.feed(self.shared.policies.out_of_touch_at(now), now);
                 // Before, too: its first command may wait for long.
                 self.make_known();
                 output.holds_requests = inlet.held.is_holding();

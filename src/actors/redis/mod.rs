@@ -27,6 +27,7 @@ mod info;
 mod keyspace;
 mod kind;
 mod latency;
+mod lateness;
 mod listeners;
 mod login;
 mod memory;

@@ -1,4 +1,4 @@
-//! How well this node knows the users: it may have been away while they changed.
+//! How well this node is in touch with the others, and knows the users: it may have been away while they changed.
 
 use crate::actors::shared::Shared;
 use crate::ids::{GroupId, NodeId};
@@ -12,15 +12,25 @@ const PATIENCE_MILLIS: u64 = 3_000;
 /// Whether it knows enough to let anybody at the keys.
 pub(super) fn knows_users(shared: &Shared) -> bool {
     let now = shared.mono();
-    let has_company = || {
-        let health = shared.health();
-        health.peers.keys().any(|peer| health.is_well(*peer))
-            || shared.boards().values().any(|board| board.leads())
-    };
+    let has_company = || has_peer(shared) || leads(shared);
     let has_waited = || now.since(shared.policies.met_at()) >= PATIENCE_MILLIS && has_company();
     !shared.is_dismissed()
         && !shared.policies.is_behind(now)
         && (shared.policies.is_confirmed() || has_waited())
+}
+
+/// Whether it leads a group although no other node lives.
+pub(super) fn leads_alone(shared: &Shared) -> bool {
+    !has_peer(shared) && leads(shared)
+}
+
+fn has_peer(shared: &Shared) -> bool {
+    let health = shared.health();
+    health.peers.keys().any(|peer| health.is_well(*peer))
+}
+
+fn leads(shared: &Shared) -> bool {
+    shared.boards().values().any(|board| board.leads())
 }
 
 /// Whether no change can have passed it by.

@@ -2,10 +2,11 @@
 
 use super::{Batch, Connection};
 use crate::actors::redis::output::{HALF_CLOSED, Output};
-use crate::actors::redis::{audit, redacted};
+use crate::actors::redis::{audit, redacted, standing};
 use crate::kv::ReplyError;
 use crate::kv::parse::Resolved;
 use crate::kv::spec::{Name, flag};
+use crate::net::seldom::Seldom;
 use crate::net::socket::End;
 use bytes::Bytes;
 use std::io;
@@ -24,6 +25,13 @@ impl Connection {
         if self.caller.port.registry.pause.may_hold() && self.pause_left(found).is_some() {
             Box::pin(self.sit_out(found, batch, output)).await?;
         }
+        if self.lateness.may_be_late()
+            && self.writes(found)
+            && Box::pin(self.is_abandoned(output)).await
+        {
+            let why = "the connection was closed while this node may have been frozen or cut off";
+            return Ok(Err(ReplyError::not_done(why)));
+        }
         self.wait_for_databases(found.command.name).await;
         self.follow_policy();
         let login = &self.caller.login;
@@ -38,6 +46,26 @@ impl Connection {
             .and_then(|()| self.may_ask(found))
             .and(debugging)
             .map(|()| self.show(found, words)))
+    }
+
+    /// Whether the client of commands that [may be late](crate::actors::redis::lateness) has gone. A node that leads
+    /// without any peer is out of touch for good, and nobody can have taken its place.
+    async fn is_abandoned<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        output: &mut Output<'_, S>,
+    ) -> bool {
+        if !output.has_gone().await || standing::leads_alone(&self.shared) {
+            return false;
+        }
+        static LATE: Seldom = Seldom::new();
+        if let Some(more) = LATE.again() {
+            tracing::warn!(
+                more,
+                "a write is refused: its client has closed while this node heard no other"
+            );
+        }
+        self.lateness.abandon();
+        true
     }
 
     /// Not for a client that gives up meanwhile: it may send the same to another node.
@@ -91,11 +119,15 @@ impl Connection {
         Ok(())
     }
 
-    fn pause_left(&self, found: Resolved) -> Option<Duration> {
-        let is_write = match found.command.id {
+    fn writes(&self, found: Resolved) -> bool {
+        match found.command.id {
             Name::Exec => self.transaction.queued().iter().any(|it| may_write(it.found)),
             _ => may_write(found),
-        };
+        }
+    }
+
+    fn pause_left(&self, found: Resolved) -> Option<Duration> {
+        let is_write = self.writes(found);
         // Unlike in Redis a pause of all commands can be ended, also by who has to log in first.
         let is_spared = found.spec().name == "unpause" || found.spec().is(flag::NO_AUTH);
         self.caller.port.registry.pause.left(is_write, self.shared.mono()).filter(|_| !is_spared)
