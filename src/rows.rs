@@ -77,6 +77,14 @@ pub trait Rows {
 
     /// Removes a row; removing nothing is fine.
     fn delete(&mut self, key: Vec<u8>);
+
+    /// Whether what is written from now on may have to be [reverted](Rows::revert).
+    fn set_revertible(&mut self, _yes: bool) {}
+
+    /// All rows are as they were when they became revertible, which they stay.
+    fn revert(&mut self) {
+        unreachable!("no entry with scripts is applied to these rows")
+    }
 }
 
 /// What makes an inner node of a tree quick to search: see `kv/tree/signposts.rs`.

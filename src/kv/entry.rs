@@ -1,7 +1,7 @@
 //! The payload of one entry of a data group: the leader's time, and the commands of many clients.
 //!
 //! ```text
-//! version u8: by the feature level │ time u64 LE │ record …
+//! version u8: by the feature level, plus 128 with scripts that may write │ time u64 LE │ record …
 //! record: 0 │ length u32 LE │ command                          a command
 //!         1 │ session 32 bytes │ length u32 LE │ command       a command under a session
 //!         2                                                    nothing but the time (a tick)
@@ -53,6 +53,9 @@ const VERSIONS: [(u8, u32); 28] = [
     (29, 34),
 ];
 const NEWEST: u8 = VERSIONS[VERSIONS.len() - 1].0;
+/// In the version of an entry with scripts that may write, from that feature level on.
+const WITH_SCRIPTS: u8 = 0x80;
+const WITH_SCRIPTS_LEVEL: u32 = 35;
 const COMMAND: u8 = 0;
 const SESSION_COMMAND: u8 = 1;
 const TICK: u8 = 2;
@@ -72,7 +75,7 @@ pub const VALUE_LIMIT_LEVEL: u32 = 26;
 pub struct EntryBuilder {
     bytes: Vec<u8>,
     records: usize,
-    marks_units: bool,
+    level: u32,
 }
 
 impl EntryBuilder {
@@ -82,7 +85,7 @@ impl EntryBuilder {
         let mut bytes = Vec::with_capacity(256);
         bytes.push(VERSIONS[0].0);
         bytes.extend_from_slice(&time.0.to_le_bytes());
-        Self { bytes, records: 0, marks_units: false }
+        Self { bytes, records: 0, level: 1 }
     }
 
     /// All replicas know this feature level, and carry the commands out as it says.
@@ -90,7 +93,7 @@ impl EntryBuilder {
     pub fn of_level(mut self, level: u32) -> Self {
         let known = VERSIONS.iter().rfind(|(_, first)| *first <= level);
         self.bytes[0] = known.unwrap_or(&VERSIONS[0]).0;
-        self.marks_units = level >= UNIT_LEVEL;
+        self.level = level;
         self
     }
 
@@ -117,13 +120,16 @@ impl EntryBuilder {
 
     /// The commands that follow were sent together. [`Record::Unit`] is not counted.
     pub fn begin_unit(&mut self) {
-        if self.marks_units && !self.is_empty() {
+        if self.level >= UNIT_LEVEL && !self.is_empty() {
             self.bytes.push(UNIT);
         }
     }
 
     /// Adds a command.
     pub fn push(&mut self, command: &Command, session: Option<SessionRef>) {
+        if self.level >= WITH_SCRIPTS_LEVEL && command.has_script() && command.is_write() {
+            self.bytes[0] |= WITH_SCRIPTS;
+        }
         match session {
             None => self.bytes.push(COMMAND),
             Some(session) => {
@@ -222,10 +228,11 @@ impl Record {
 }
 
 /// Reads a payload.
-#[derive(Debug)]
+#[derive(Clone, Debug)]
 pub struct EntryReader<'a> {
     time: UnixMillis,
     level: u32,
+    has_scripts: bool,
     rest: &'a [u8],
 }
 
@@ -236,10 +243,11 @@ impl<'a> EntryReader<'a> {
     /// When it is no payload of this version.
     pub fn new(payload: &'a [u8]) -> Result<Self, PayloadError> {
         let (version, rest) = payload.split_first().ok_or(PayloadError::Short)?;
-        let known = VERSIONS.iter().find(|(known, _)| known == version);
-        let (_, level) = *known.ok_or(PayloadError::Version(*version))?;
+        let (has_scripts, version) = (version & WITH_SCRIPTS != 0, version & !WITH_SCRIPTS);
+        let known = VERSIONS.iter().find(|(known, _)| *known == version);
+        let (_, level) = *known.ok_or(PayloadError::Version(version))?;
         let (time, rest) = rest.split_first_chunk().ok_or(PayloadError::Short)?;
-        Ok(Self { time: UnixMillis(u64::from_le_bytes(*time)), level, rest })
+        Ok(Self { time: UnixMillis(u64::from_le_bytes(*time)), level, has_scripts, rest })
     }
 
     /// The leader's stamp.
@@ -252,6 +260,12 @@ impl<'a> EntryReader<'a> {
     #[must_use]
     pub fn level(&self) -> u32 {
         self.level
+    }
+
+    /// Whether it says that it has scripts that may write: then those that are ended are taken back.
+    #[must_use]
+    pub fn has_scripts(&self) -> bool {
+        self.has_scripts
     }
 
     fn body<T: DeserializeOwned>(&mut self) -> Result<T, PayloadError> {

@@ -123,12 +123,14 @@ pub(super) struct Sessions {
     /// What [`Session::acknowledged_by`] said last, of which client and number, unless a session has changed since.
     /// Thousands of commands that are refused in a row ask the same.
     counted: Cell<Option<(Asked, (u64, u64))>>,
+    /// Clients and numbers of the replies that have come since they became [revertible](Sessions::set_revertible).
+    added: Option<Vec<(u64, u64)>>,
 }
 
 /// What was counted is no part of the state.
 impl fmt::Debug for Sessions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { sessions, by_expiry, bytes, dirty, dirty_replies, counted: _ } = self;
+        let Self { sessions, by_expiry, bytes, dirty, dirty_replies, counted: _, added: _ } = self;
         (sessions, by_expiry, bytes, dirty, dirty_replies).fmt(f)
     }
 }
@@ -265,12 +267,28 @@ impl Sessions {
             if let Some(before) = session.replies.insert(sequence, kept) {
                 self.bytes -= cost(&before);
                 has_row |= before.has_row;
+            } else if let Some(added) = &mut self.added {
+                added.push((client, sequence));
             }
             if has_row {
                 self.dirty_replies.insert((client, sequence));
             }
         }
         self.dirty.insert(client);
+    }
+
+    /// Whether the replies that come from now on may have to be [reverted](Sessions::revert).
+    pub(super) fn set_revertible(&mut self, yes: bool) {
+        self.added = yes.then(Vec::new);
+    }
+
+    /// Their requests were not carried out after all. What these have acknowledged stays so.
+    pub(super) fn revert(&mut self) {
+        self.counted.take();
+        for (client, sequence) in self.added.iter_mut().flat_map(std::mem::take) {
+            let kept = self.sessions.get_mut(&client).and_then(|it| it.replies.remove(sequence));
+            self.bytes -= kept.as_ref().map_or(0, cost);
+        }
     }
 
     /// Forgets some of the sessions whose requests are all too old.

@@ -11,7 +11,7 @@ use crate::cluster::Cluster;
 use crate::gate;
 use crate::reply::Reply;
 use crate::resp::request;
-use crate::talk::eventually;
+use crate::talk::{eventually, next};
 
 #[test]
 fn a_script_runs_once_whatever_its_error_says() {
@@ -65,9 +65,30 @@ fn a_pipeline_of_scripts_without_an_end_is_over_after_a_few() {
         assert_eq!(ended + refused, SENT, "{replies:?}");
         // The pipeline may arrive in pieces.
         assert!(ended < SENT / 10, "{ended}");
-        assert_eq!(client.command(&["GET", &key]).text(), ended.to_string());
+        assert_eq!(client.command(&["EXISTS", &key]).integer(), 0, "they have changed nothing");
         assert_eq!(client.command(&["EVAL", "return 1", "1", &key]).integer(), 1);
     }
+}
+
+#[test]
+fn a_script_that_is_ended_with_a_queue_in_its_hands_loses_none_of_it() {
+    const JOBS: i64 = 7_000;
+    let cluster = Cluster::start_plain(gate::half());
+    let (mut client, job) = (cluster.client(2), "j".repeat(10_000));
+    let fill = "for i = 1, 1000 do redis.call('rpush', KEYS[1], i .. ARGV[1]) end";
+    (0..JOBS / 1_000).for_each(|_| _ = client.command(&["EVAL", fill, "1", "queue", &job]));
+    let take = b"local jobs = {} repeat jobs[#jobs + 1] = redis.call('lpop', KEYS[1]) until not jobs[#jobs]";
+    let count = request(&[b"INCR", b"beside"]);
+    let pipeline = [&count[..], &request(&[b"EVAL", take, b"1", b"queue"]), &count].concat();
+    client.send(&pipeline).expect("it listens");
+    for part in [":1", "It has changed nothing", ":2"] {
+        let reply = next(&mut client);
+        assert!(reply.contains(part), "{reply}");
+    }
+    assert_eq!(client.line("LLEN queue").integer(), JOBS);
+    assert_eq!(client.line("LINDEX queue 0").text(), format!("1{job}"));
+    assert!(cluster.ctl(&["verify", "1"]).status.success());
+    assert!(cluster.log_of(2).contains("a script was ended"));
 }
 
 #[test]

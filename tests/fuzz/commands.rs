@@ -37,8 +37,9 @@ const LINES: [&str; 19] = [
     "HGETALL,{k}i",
 ];
 
+/// The rows, and those that they may be reverted to.
 #[derive(Default)]
-struct Memory(BTreeMap<Vec<u8>, Bytes>);
+struct Memory(BTreeMap<Vec<u8>, Bytes>, BTreeMap<Vec<u8>, Bytes>);
 
 impl Rows for Memory {
     fn get(&self, key: &[u8]) -> Option<Bytes> {
@@ -55,6 +56,14 @@ impl Rows for Memory {
 
     fn delete(&mut self, key: Vec<u8>) {
         self.0.remove(&key);
+    }
+
+    fn set_revertible(&mut self, _yes: bool) {
+        self.1.clone_from(&self.0);
+    }
+
+    fn revert(&mut self) {
+        self.0.clone_from(&self.1);
     }
 }
 

@@ -70,6 +70,12 @@ impl Outfit {
                     Command::Watch { keys: vec![key.clone()] },
                     Command::Del { keys: vec![key.clone()] },
                     words("RPUSH", &key, &[text]),
+                    // It is ended for its memory, and its whole entry is applied again without it.
+                    script(
+                        &key,
+                        "redis.call('rpush', KEYS[1], 'never') return ('x'):rep(2^27)",
+                        &[],
+                    ),
                 ],
             },
             (Self::List, Action::SetIfAbsent(text)) => {

@@ -1,5 +1,6 @@
 //! How an entry is applied: its records in their order, each request once.
 
+use super::attempts::Attempts;
 use super::budget::Budget;
 use super::fault::{ApplyError, Fault};
 use super::foresight::FORESEEN_COMMANDS;
@@ -41,35 +42,49 @@ impl Machine {
         if index != applied.next() {
             return Err(ApplyError::OutOfOrder { index, applied });
         }
-        let mut replies = Vec::new();
         self.said.clear();
-        if !payload.is_empty() {
-            let mut reader = EntryReader::new(payload)?;
-            self.meta.time = self.meta.time.max(reader.time());
-            self.budget = Budget::of_level(reader.level());
-            self.runaways.begin();
-            self.queue = Queue::default();
-            self.watches.begin(self.meta.time, reader.level());
-            self.sweep_first(rows)?;
-            self.tidy(rows, PER_ENTRY)?;
-            self.sessions.expire(self.meta.time);
-            let mut records = Vec::new();
-            loop {
-                records.extend(reader.by_ref().take(FORESEEN_COMMANDS));
-                if records.is_empty() {
-                    break;
-                }
-                self.foresee(rows, records.iter().flatten().filter_map(Record::command));
-                for record in records.drain(..) {
-                    replies.extend(self.apply_record(rows, record?, replies.len())?);
-                }
-            }
-            self.clear_desk(rows);
-            self.sweep_last(rows)?;
-        }
+        let replies = match (!payload.is_empty()).then(|| EntryReader::new(payload)).transpose()? {
+            None => Vec::new(),
+            Some(reader) if reader.has_scripts() => self.apply_in_attempts(rows, &reader)?,
+            Some(reader) => self.apply_records(rows, reader)?,
+        };
         self.keep_up(rows)?;
         self.meta.applied = index;
         (self.budget, self.written) = (Budget::default(), Written::default());
+        Ok(replies)
+    }
+
+    /// Applies them all, unless the attempt becomes void.
+    pub(super) fn apply_records(
+        &mut self,
+        rows: &mut impl Rows,
+        mut reader: EntryReader<'_>,
+    ) -> Result<Vec<Reply>, ApplyError> {
+        self.meta.time = self.meta.time.max(reader.time());
+        self.budget = Budget::of_level(reader.level());
+        self.runaways.begin();
+        self.queue = Queue::default();
+        self.watches.begin(self.meta.time, reader.level());
+        self.sweep_first(rows)?;
+        self.tidy(rows, PER_ENTRY)?;
+        self.sessions.expire(self.meta.time);
+        let (mut records, mut replies) = (Vec::new(), Vec::new());
+        loop {
+            records.extend(reader.by_ref().take(FORESEEN_COMMANDS));
+            if records.is_empty() {
+                break;
+            }
+            self.foresee(rows, records.iter().flatten().filter_map(Record::command));
+            for record in records.drain(..) {
+                self.attempts.iter_mut().for_each(|it| it.begin_command(replies.len()));
+                replies.extend(self.apply_record(rows, record?, replies.len())?);
+                if self.attempts.as_ref().is_some_and(Attempts::is_void) {
+                    return Ok(replies);
+                }
+            }
+        }
+        self.clear_desk(rows);
+        self.sweep_last(rows)?;
         Ok(replies)
     }
 

@@ -24,6 +24,7 @@ use crate::shard::{BucketRange, FIRST_EPOCH};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::Arc;
 
 const NAME: &[u8] = b"buckets";
@@ -106,6 +107,19 @@ pub(super) struct Buckets {
     served: u32,
     /// Bytes of keys and values that were forgotten with their bucket's epoch or their tree, in this life.
     pub(super) forgotten: u64,
+    /// While changes may have to be reverted.
+    before: Option<Before>,
+}
+
+/// How it was.
+#[derive(Debug, Default, PartialEq, Eq)]
+struct Before {
+    /// A bit for each of `chunks`.
+    saved: u128,
+    chunks: Vec<(u8, Vec<BucketState>)>,
+    /// Once any has changed.
+    forwards: Option<BTreeMap<Bucket, Forward>>,
+    forgotten: u64,
 }
 
 /// A row: neighbouring buckets, and where those of them went that left.
@@ -132,7 +146,7 @@ impl Buckets {
         let bytes = served().map(|state| state.bytes).sum();
         let served = u32::try_from(served().count()).expect("at most 16,384");
         let epochs = Arc::new(states.iter().map(|state| state.epoch).collect());
-        Self { states, epochs, forwards, dirty: 0, keys, bytes, served, forgotten: 0 }
+        Self { states, epochs, forwards, dirty: 0, keys, bytes, served, forgotten: 0, before: None }
     }
 
     pub(super) fn open(layout: Layout, rows: &impl Rows) -> Result<Self, OpenError> {
@@ -166,13 +180,38 @@ impl Buckets {
             let first = u16::from(chunk) * CHUNK;
             let forwards = self.forwards.range(Bucket(first)..Bucket(first + CHUNK));
             let forwards: Vec<_> = forwards.map(|(bucket, forward)| (*bucket, *forward)).collect();
-            let states = &self.states[usize::from(first)..usize::from(first + CHUNK)];
+            let states = &self.states[places(chunk)];
             let row = match before {
                 Some((alike, row)) if forwards.is_empty() && alike == states => row,
                 _ => Bytes::from(codec::encode(&(states, &forwards))),
             };
             rows.put(layout.meta(NAME, &[chunk]), row.clone());
             before = forwards.is_empty().then_some((states, row));
+        }
+    }
+
+    /// Whether changes from now on may have to be [reverted](Buckets::revert).
+    pub(super) fn set_revertible(&mut self, yes: bool) {
+        self.before = yes.then(|| Before { forgotten: self.forgotten, ..Before::default() });
+    }
+
+    /// All is as it was when they became revertible, which they stay.
+    pub(super) fn revert(&mut self) {
+        let Some(Before { chunks, forwards, forgotten, .. }) = self.before.take() else { return };
+        let mut states = std::mem::take(&mut self.states);
+        chunks.iter().for_each(|(chunk, saved)| states[places(*chunk)].copy_from_slice(saved));
+        let forwards = forwards.unwrap_or_else(|| std::mem::take(&mut self.forwards));
+        *self = Self { dirty: self.dirty, forgotten, ..Self::of_states(states, forwards) };
+        self.set_revertible(true);
+    }
+
+    /// A bucket is about to change.
+    fn touch(&mut self, bucket: Bucket) {
+        let chunk = chunk_of(bucket);
+        self.dirty |= 1 << chunk;
+        if let Some(before) = self.before.as_mut().filter(|it| it.saved >> chunk & 1 == 0) {
+            before.saved |= 1 << chunk;
+            before.chunks.push((chunk, self.states[places(chunk)].to_vec()));
         }
     }
 
@@ -258,6 +297,7 @@ impl Buckets {
         before: Option<u64>,
         after: Option<u64>,
     ) -> Ownership {
+        self.touch(bucket);
         let state = &mut self.states[usize::from(bucket.0)];
         let mut counts = [Some((&mut state.keys, &mut state.bytes)), None];
         if state.ownership.is_served() {
@@ -268,13 +308,15 @@ impl Buckets {
             *keys = *keys + u64::from(after.is_some()) - u64::from(before.is_some());
             *bytes = *bytes + after.unwrap_or(0) - before.unwrap_or(0);
         }
-        let ownership = state.ownership;
-        self.dirty |= 1 << chunk_of(bucket);
-        ownership
+        state.ownership
     }
 
     /// Changes a bucket.
     pub(super) fn change(&mut self, bucket: Bucket, change: impl FnOnce(&mut BucketState)) {
+        self.touch(bucket);
+        if let Some(before) = &mut self.before {
+            before.forwards.get_or_insert_with(|| self.forwards.clone());
+        }
         let state = &mut self.states[usize::from(bucket.0)];
         let before = *state;
         if state.ownership.is_served() {
@@ -293,7 +335,6 @@ impl Buckets {
             self.served += 1;
             self.forwards.remove(&bucket);
         }
-        self.dirty |= 1 << chunk_of(bucket);
     }
 
     /// A bucket leaves for this group; its rows stay.
@@ -337,6 +378,11 @@ impl Buckets {
 
 fn chunks() -> u8 {
     u8::try_from(BUCKETS / CHUNK).expect("128 chunks of 128 buckets")
+}
+
+fn places(chunk: u8) -> Range<usize> {
+    let (chunk, size) = (usize::from(chunk), usize::from(CHUNK));
+    chunk * size..(chunk + 1) * size
 }
 
 fn chunk_of(bucket: Bucket) -> u8 {

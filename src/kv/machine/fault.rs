@@ -27,6 +27,9 @@ pub enum ApplyError {
     /// State cannot be read.
     #[error(transparent)]
     Damaged(#[from] DamagedRow),
+    /// Nor can it when the entry has to begin anew.
+    #[error(transparent)]
+    Reopening(#[from] OpenError),
 }
 
 /// Why a page of a move cannot be read.

@@ -17,6 +17,7 @@ use crate::rows::Rows;
 use crate::shard::bucket_of;
 use crate::time::UnixMillis;
 use bytes::Bytes;
+use std::cell::Cell;
 
 /// From this feature level on no two scripts that may write are told the same time: rate limiters make members of
 /// it, and count them. A whole entry has one stamp, of milliseconds.
@@ -28,6 +29,8 @@ const TOLD: &[u8] = b"told";
 struct Writing<'a, R> {
     machine: &'a mut Machine,
     rows: &'a mut R,
+    has_written: bool,
+    was_ended: Cell<bool>,
 }
 
 impl<R: Rows> Keeper for Writing<'_, R> {
@@ -35,6 +38,7 @@ impl<R: Rows> Keeper for Writing<'_, R> {
         if active(Control::ScriptDiffers) && wall().0.is_multiple_of(4) {
             return Ok(Reply::Nil);
         }
+        self.has_written |= command.is_write();
         // What the script reads is no part of the entry's reply.
         let before = self.machine.budget;
         let admitted = before.admit_in_script(command).map_err(Fault::from);
@@ -56,7 +60,12 @@ impl<R: Rows> Keeper for Writing<'_, R> {
     }
 
     fn ended(&self, effort: Cost, ran_away: bool) {
+        self.was_ended.update(|was| was || ran_away);
         self.machine.script_ended(effort, ran_away);
+    }
+
+    fn takes_back(&self) -> bool {
+        self.machine.attempts.is_some()
     }
 
     fn keys(&self) -> u64 {
@@ -137,6 +146,10 @@ impl<R: Rows> Keeper for Reading<'_, R> {
         self.machine.budget.for_read().level()
     }
 
+    fn takes_back(&self) -> bool {
+        false
+    }
+
     fn may_grow(&self) -> bool {
         false
     }
@@ -163,7 +176,7 @@ impl Machine {
         Ok(now.max(u64::from_le_bytes(told).saturating_add(1)))
     }
 
-    fn script_ended(&self, effort: Cost, ran_away: bool) {
+    pub(super) fn script_ended(&self, effort: Cost, ran_away: bool) {
         self.effort.spend(effort);
         if ran_away {
             self.runaways.count();
@@ -213,7 +226,12 @@ impl Machine {
         };
         self.work.set(0);
         self.effort.take();
-        script::run(&prepared, eval, rights, audience, &mut Writing { machine: self, rows })
+        self.attempt_script(|machine| {
+            let mut keeper =
+                Writing { machine, rows, has_written: false, was_ended: Cell::new(false) };
+            let answer = script::run(&prepared, eval, rights, audience, &mut keeper);
+            (answer, keeper.has_written && keeper.was_ended.get())
+        })
     }
 
     /// The same for one that only reads.

@@ -32,6 +32,11 @@ impl MoveLedger {
         Ok(Self { moves, dirty: false, revision: 0 })
     }
 
+    /// It takes the place of one of this revision.
+    pub(super) fn succeed(&mut self, revision: u64) {
+        self.revision = revision + 1;
+    }
+
     /// Writes the row if it changed.
     pub(super) fn flush(&mut self, layout: Layout, rows: &mut impl Rows) {
         if std::mem::take(&mut self.dirty) {

@@ -2,6 +2,7 @@
 
 mod alike;
 mod apart;
+mod attempts;
 mod budget;
 mod closed;
 mod combined;
@@ -79,6 +80,8 @@ struct MemoryRows {
     gets: Cell<usize>,
     ranges: Cell<usize>,
     puts: usize,
+    /// What the rows were that may have to be reverted, the oldest first.
+    before: Option<Vec<(Vec<u8>, Option<Bytes>)>>,
 }
 
 impl Rows for MemoryRows {
@@ -98,11 +101,26 @@ impl Rows for MemoryRows {
 
     fn put(&mut self, key: Vec<u8>, value: Bytes) {
         self.puts += 1;
-        self.rows.insert(key, value);
+        let before = self.rows.insert(key.clone(), value);
+        self.before.iter_mut().for_each(|all| all.push((key.clone(), before.clone())));
     }
 
     fn delete(&mut self, key: Vec<u8>) {
-        self.rows.remove(&key);
+        let before = self.rows.remove(&key);
+        self.before.iter_mut().for_each(|all| all.push((key.clone(), before.clone())));
+    }
+
+    fn set_revertible(&mut self, yes: bool) {
+        self.before = yes.then(Vec::new);
+    }
+
+    fn revert(&mut self) {
+        for (key, value) in self.before.replace(Vec::new()).expect("revertible").into_iter().rev() {
+            _ = match value {
+                Some(value) => self.rows.insert(key, value),
+                None => self.rows.remove(&key),
+            };
+        }
     }
 }
 

@@ -47,6 +47,11 @@ impl Replies {
         None
     }
 
+    pub(super) fn remove(&mut self, sequence: u64) -> Option<Kept> {
+        self.get(sequence)?;
+        self.0.remove(self.count_below(sequence)).map(|(_, kept)| kept)
+    }
+
     /// Shows each before it goes.
     pub(super) fn forget_below(&mut self, sequence: u64, mut each: impl FnMut(u64, &Kept)) {
         self.0.drain(..self.count_below(sequence)).for_each(|(number, kept)| each(number, &kept));

@@ -13,6 +13,7 @@
 //! and while [`Overlay::must_wait`], wait for `written` and do nothing else. While the store is behind, keep to
 //! [`Overlay::rate`].
 
+mod reverting;
 mod tidying;
 
 use super::batch::{BatchNumber, FrozenBatch, OverlayId, Value, is_key};
@@ -27,6 +28,7 @@ use crate::ids::{GroupId, Index};
 use crate::limits;
 use crate::rows::{Glance, PartKey, Rows, Signposts};
 use bytes::Bytes;
+use reverting::Journal;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, OnceLock};
@@ -54,6 +56,8 @@ pub struct Overlay {
     /// Rows that were found in the cache since one was not.
     hits: Cell<u64>,
     active: Active,
+    /// While writes may have to be reverted.
+    journal: Option<Journal>,
     /// Oldest first.
     frozen: VecDeque<Frozen>,
     frozen_bytes: usize,
@@ -112,6 +116,7 @@ impl Overlay {
             id,
             store,
             active: Active::default(),
+            journal: None,
             frozen: VecDeque::new(),
             frozen_bytes: 0,
             ever_frozen_bytes: 0,
@@ -190,7 +195,7 @@ impl Overlay {
     /// The rows with this prefix are as they were at the last freeze.
     fn undo(&mut self, prefix: &[u8]) {
         let cache = self.cache.get_mut();
-        self.active.freezing = None;
+        (self.active.freezing, self.journal) = (None, None);
         self.shelf.take();
         for &id in self.active.rows.take().all() {
             let row = cache.row(id);
@@ -363,6 +368,10 @@ impl Overlay {
         let (known, before) = (cache.find_again(key), cache.bytes());
         let id = known.unwrap_or_else(|| cache.add(key, value, batch));
         let row = cache.row(id);
+        if let Some(journal) = &mut self.journal {
+            let is_unwritten = known.is_some() && row.batch.0 + self.frozen.len() as u64 >= batch.0;
+            journal.note(id, is_unwritten.then(|| row.value()));
+        }
         if known.is_some() && row.batch == batch {
             self.active.bytes -= row.bytes();
             self.active.rewrites += usize::from(matches!(value, Value::Small(_)));
@@ -490,6 +499,14 @@ impl Rows for Overlay {
     fn delete(&mut self, key: Vec<u8>) {
         self.removals += 1;
         self.set(&key, Value::Removed);
+    }
+
+    fn set_revertible(&mut self, yes: bool) {
+        self.journal = yes.then(Journal::default);
+    }
+
+    fn revert(&mut self) {
+        self.play_back();
     }
 }
 

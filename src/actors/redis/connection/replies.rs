@@ -13,8 +13,9 @@ use crate::actors::tallies::{self, Answered};
 use crate::kv::acl::Denial;
 use crate::kv::parse::Resolved;
 use crate::kv::spec::{Name, flag};
-use crate::kv::{End, Reply, ReplyError};
+use crate::kv::{End, Reply, ReplyError, exceeded};
 use crate::limits::FRAME_BYTES_MAX;
+use crate::net::seldom::Seldom;
 use bytes::Bytes;
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncRead, AsyncWrite};
@@ -234,6 +235,14 @@ impl Connection {
         for reply in replies {
             let Reply::Error(error) = reply else { continue };
             tallies::refused(&error.code);
+            if error.text.starts_with(exceeded::SCRIPT) {
+                // Workers tend to try again in silence, and each try holds up the group.
+                static ENDED: Seldom = Seldom::new();
+                if let Some(more) = ENDED.again() {
+                    let (client, error) = (self.caller.entry.id, format!("{:.300}", error.text));
+                    tracing::warn!(more, client, error, "a script was ended at a limit");
+                }
+            }
             if let Some(denial) = self.caller.login.limits().and_then(|_| Denial::of_script(error))
             {
                 self.log_denial(&denial, Context::Lua);

@@ -20,7 +20,7 @@ const DIGESTS: [&str; LEVEL_NEWEST as usize] = [
 ];
 
 /// A word of a command, drawn if it is one of the letters that `closed.txt` explains.
-fn word(pattern: &str, dice: &mut Dice) -> Bytes {
+pub(super) fn word(pattern: &str, dice: &mut Dice) -> Bytes {
     let mut below = |end| dice.below(end);
     b(&match pattern {
         "K" => format!("{}{}", ["t", "h", "l", "s", "z", "x"][below(6) as usize], below(2)),

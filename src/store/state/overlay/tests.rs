@@ -23,6 +23,8 @@ fn the_overlay_remembers_a_failed_read() {
 enum Op {
     Put(u8, u8),
     Delete(u8),
+    /// These rows are written, or with `None` deleted, and that is reverted: twice over.
+    Revert(Vec<(u8, Option<u8>)>),
     Applied,
     /// So many bytes of the next freeze.
     Ahead(usize),
@@ -44,10 +46,16 @@ fn row(number: u8) -> Vec<u8> {
     [&[0; 8][..], &[number / 10, number], &[0; 22]].concat()
 }
 
+/// Most are small, and some too large to be copied.
+fn value_of(byte: u8) -> Vec<u8> {
+    vec![byte; usize::from(byte).pow(3) / 3_000]
+}
+
 fn op() -> impl Strategy<Value = Op> {
     prop_oneof![
         6 => (0..40u8, any::<u8>()).prop_map(|(key, value)| Op::Put(key, value)),
         3 => (0..40u8).prop_map(Op::Delete),
+        2 => prop::collection::vec((0..40u8, any::<Option<u8>>()), 0..12).prop_map(Op::Revert),
         1 => Just(Op::Applied),
         3 => (1..2_000usize).prop_map(Op::Ahead),
         2 => Just(Op::Freeze),
@@ -75,9 +83,21 @@ proptest! {
         for op in ops {
             match op {
                 Op::Put(key, value) => {
-                    let value = vec![value; usize::from(value).pow(3) / 3_000];
-                    overlay.put(row(key), value.clone().into());
-                    model.insert(row(key), value);
+                    overlay.put(row(key), value_of(value).into());
+                    model.insert(row(key), value_of(value));
+                }
+                Op::Revert(writes) => {
+                    overlay.set_revertible(true);
+                    for attempt in [&writes[writes.len() / 2..], &writes] {
+                        for &(key, value) in attempt {
+                            match value {
+                                Some(value) => overlay.put(row(key), value_of(value).into()),
+                                None => overlay.delete(row(key)),
+                            }
+                        }
+                        overlay.revert();
+                    }
+                    overlay.set_revertible(false);
                 }
                 Op::Delete(key) => {
                     overlay.delete(row(key));
