@@ -204,8 +204,11 @@ impl Policies {
 
     /// When it has last heard nobody for a while; `None` if never.
     pub(crate) fn out_of_touch_at(&self, now: MonoMillis) -> Option<MonoMillis> {
-        let woken_at = Some(self.woken_at.load(Ordering::Acquire)).filter(|at| *at > 0);
-        if self.is_in_silence(now) { Some(now) } else { woken_at.map(MonoMillis) }
+        // In this order: a silence may end between the two.
+        if self.is_in_silence(now) {
+            return Some(now);
+        }
+        Some(MonoMillis(self.woken_at.load(Ordering::Acquire))).filter(|at| at.0 > 0)
     }
 
     /// Whether none are known, or a peer may know newer ones.

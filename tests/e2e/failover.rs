@@ -133,7 +133,8 @@ fn a_node_that_wakes_does_not_overwrite_what_its_clients_have_done_elsewhere() {
     process::signal(cluster.process(frozen), Signal::SIGCONT);
 
     for client in [&mut old, &mut new, &mut queued] {
-        assert!(next(client).contains("(not done)"));
+        let reply = next(client);
+        assert!(reply.ends_with("(not done)"), "{reply}");
     }
     assert_eq!(next(&mut patient), ":1");
     says(&mut elsewhere, "GET state", "done");

@@ -11,19 +11,26 @@ const BACKLOG_MILLIS: u64 = 1_000;
 /// TCP repeats what was lost at least so often (`TCP_RTO_MAX` of Linux).
 const REPEAT_MILLIS: u64 = 120_000;
 
+/// What is known of a connection's present commands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Timing {
+    InTime,
+    Doubted,
+    /// Their client has closed behind them. That holds for all that follow, too.
+    Abandoned,
+}
+
 /// See the module's first lines.
 #[derive(Debug)]
 pub(super) struct Lateness {
     /// When the connection was accepted, or has last brought commands.
     fed_at: MonoMillis,
-    may_be_late: bool,
-    /// Its client has closed behind them.
-    is_abandoned: bool,
+    pub(super) timing: Timing,
 }
 
 impl Lateness {
     pub(super) fn new(now: MonoMillis) -> Self {
-        Self { fed_at: now, may_be_late: false, is_abandoned: false }
+        Self { fed_at: now, timing: Timing::InTime }
     }
 
     /// Commands have come to a node that was last out of touch then.
@@ -31,17 +38,9 @@ impl Lateness {
         let before = std::mem::replace(&mut self.fed_at, now);
         let is_first =
             |away| before.since(away) < BACKLOG_MILLIS && now.since(away) < REPEAT_MILLIS;
-        self.may_be_late = self.is_abandoned || away.is_some_and(is_first);
-    }
-
-    /// Whether they may be late.
-    pub(super) fn may_be_late(&self) -> bool {
-        self.may_be_late
-    }
-
-    /// Then so are all that stand behind them.
-    pub(super) fn abandon(&mut self) {
-        self.is_abandoned = true;
+        if self.timing != Timing::Abandoned {
+            self.timing = if away.is_some_and(is_first) { Timing::Doubted } else { Timing::InTime };
+        }
     }
 }
 
@@ -50,24 +49,23 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_the_first_commands_of_an_old_connection_are_doubted_unless_its_client_has_gone() {
+    fn only_the_first_commands_of_an_old_connection_are_doubted() {
         let away = Some(MonoMillis(10_000));
-        let doubts = |lateness: &mut Lateness, away, now| {
-            lateness.feed(away, MonoMillis(now));
-            lateness.may_be_late()
-        };
-        for (opened, away, first, is_doubted) in [
-            (0, None, 12_000, false),
-            (0, away, 12_000, true),
-            (10_500, away, 12_000, true),
-            (11_000, away, 12_000, false),
-            (0, away, 130_000, false),
+        for (opened, away, first, timing) in [
+            (0, None, 12_000, Timing::InTime),
+            (0, away, 12_000, Timing::Doubted),
+            (10_500, away, 12_000, Timing::Doubted),
+            (11_000, away, 12_000, Timing::InTime),
+            (0, away, 130_000, Timing::InTime),
         ] {
             let mut lateness = Lateness::new(MonoMillis(opened));
-            assert_eq!(doubts(&mut lateness, away, first), is_doubted, "{opened}, {first}");
-            assert!(!doubts(&mut lateness, away, first + 1));
-            lateness.abandon();
-            assert!(doubts(&mut lateness, away, first + 2));
+            lateness.feed(away, MonoMillis(first));
+            assert_eq!(lateness.timing, timing, "{opened}, {first}");
+            for next in [Timing::InTime, Timing::Abandoned] {
+                lateness.feed(away, MonoMillis(first + 1));
+                assert_eq!(lateness.timing, next);
+                lateness.timing = Timing::Abandoned;
+            }
         }
     }
 }

@@ -17,7 +17,6 @@ use crate::rows::Rows;
 use crate::shard::bucket_of;
 use crate::time::UnixMillis;
 use bytes::Bytes;
-use std::cell::Cell;
 
 /// From this feature level on no two scripts that may write are told the same time: rate limiters make members of
 /// it, and count them. A whole entry has one stamp, of milliseconds.
@@ -29,8 +28,6 @@ const TOLD: &[u8] = b"told";
 struct Writing<'a, R> {
     machine: &'a mut Machine,
     rows: &'a mut R,
-    has_written: bool,
-    was_ended: Cell<bool>,
 }
 
 impl<R: Rows> Keeper for Writing<'_, R> {
@@ -38,7 +35,6 @@ impl<R: Rows> Keeper for Writing<'_, R> {
         if active(Control::ScriptDiffers) && wall().0.is_multiple_of(4) {
             return Ok(Reply::Nil);
         }
-        self.has_written |= command.is_write();
         // What the script reads is no part of the entry's reply.
         let before = self.machine.budget;
         let admitted = before.admit_in_script(command).map_err(Fault::from);
@@ -60,12 +56,7 @@ impl<R: Rows> Keeper for Writing<'_, R> {
     }
 
     fn ended(&self, effort: Cost, ran_away: bool) {
-        self.was_ended.update(|was| was || ran_away);
         self.machine.script_ended(effort, ran_away);
-    }
-
-    fn takes_back(&self) -> bool {
-        self.machine.attempts.is_some()
     }
 
     fn keys(&self) -> u64 {
@@ -146,10 +137,6 @@ impl<R: Rows> Keeper for Reading<'_, R> {
         self.machine.budget.for_read().level()
     }
 
-    fn takes_back(&self) -> bool {
-        false
-    }
-
     fn may_grow(&self) -> bool {
         false
     }
@@ -176,7 +163,7 @@ impl Machine {
         Ok(now.max(u64::from_le_bytes(told).saturating_add(1)))
     }
 
-    pub(super) fn script_ended(&self, effort: Cost, ran_away: bool) {
+    fn script_ended(&self, effort: Cost, ran_away: bool) {
         self.effort.spend(effort);
         if ran_away {
             self.runaways.count();
@@ -226,12 +213,7 @@ impl Machine {
         };
         self.work.set(0);
         self.effort.take();
-        self.attempt_script(|machine| {
-            let mut keeper =
-                Writing { machine, rows, has_written: false, was_ended: Cell::new(false) };
-            let answer = script::run(&prepared, eval, rights, audience, &mut keeper);
-            (answer, keeper.has_written && keeper.was_ended.get())
-        })
+        script::run(&prepared, eval, rights, audience, &mut Writing { machine: self, rows })
     }
 
     /// The same for one that only reads.

@@ -1,6 +1,5 @@
 //! The machine itself: what it keeps in memory, how it is born and opened, and writes that down.
 
-use super::attempts::Attempts;
 use super::bells::Bells;
 use super::buckets::Buckets;
 use super::budget::Budget;
@@ -141,8 +140,6 @@ pub struct Machine {
     pub(super) effort: Effort,
     pub(super) runaways: Runaways,
     pub(super) queue: Queue,
-    /// While an entry with scripts is applied.
-    pub(super) attempts: Option<Attempts>,
 }
 
 const SESSION: &[u8] = b"session";
@@ -181,24 +178,18 @@ impl Machine {
         rows: &impl Rows,
     ) -> Result<Option<Self>, OpenError> {
         let layout = Layout { group, generation };
-        let Some(mut machine) = Self::open_to_read(group, generation, rows)? else {
-            return Ok(None);
-        };
-        machine.sessions = open_sessions(layout, rows)?;
-        machine.open_ledgers(rows)?;
-        Ok(Some(machine))
-    }
-
-    /// Reads what [`Machine::flush_ledgers`] writes, and what is only remembered of other rows.
-    pub(super) fn open_ledgers(&mut self, rows: &impl Rows) -> Result<(), OpenError> {
-        self.moves = MoveLedger::open(self.layout, rows)?;
-        self.trees = Trees::open(self.layout, rows)?;
-        self.watches = Watches::open(self.layout, rows)?;
-        self.scripts = Scripts::open(self.layout, rows)?;
-        self.functions = Functions::open(self.layout, rows)?;
-        self.databases = Databases::open(self.layout, rows)?;
-        self.due = Due::open(self.layout, rows)?;
-        Ok(())
+        let Some(machine) = Self::open_to_read(group, generation, rows)? else { return Ok(None) };
+        Ok(Some(Self {
+            sessions: open_sessions(layout, rows)?,
+            moves: MoveLedger::open(layout, rows)?,
+            trees: Trees::open(layout, rows)?,
+            watches: Watches::open(layout, rows)?,
+            scripts: Scripts::open(layout, rows)?,
+            functions: Functions::open(layout, rows)?,
+            databases: Databases::open(layout, rows)?,
+            due: Due::open(layout, rows)?,
+            ..machine
+        }))
     }
 
     /// The state in rows that stay as they are: all that reads of keys need, and no more. `None` if there is
@@ -244,7 +235,6 @@ impl Machine {
             effort: Effort::default(),
             runaways: Runaways::default(),
             queue: Queue::default(),
-            attempts: None,
         }
     }
 
@@ -292,7 +282,11 @@ impl Machine {
     /// Writes down what is kept in memory, so that the rows are all there is to know.
     pub fn flush_meta(&mut self, rows: &mut impl Rows) {
         self.buckets.flush(self.layout, rows);
-        self.flush_ledgers(rows);
+        self.moves.flush(self.layout, rows);
+        self.trees.flush(self.layout, rows);
+        self.watches.flush(self.layout, rows);
+        self.scripts.flush(self.layout, rows);
+        self.databases.flush(self.layout, rows);
         self.sessions.flush(|name, row| match row {
             Some(row) => rows.put(self.layout.meta(SESSION, name), row),
             None => rows.delete(self.layout.meta(SESSION, name)),
@@ -302,15 +296,6 @@ impl Machine {
             return Meta { applied, ..self.meta }.write(self.layout, rows);
         }
         self.meta.write(self.layout, rows);
-    }
-
-    /// That part of it which costs no more to write than what has changed.
-    pub(super) fn flush_ledgers(&mut self, rows: &mut impl Rows) {
-        self.moves.flush(self.layout, rows);
-        self.trees.flush(self.layout, rows);
-        self.watches.flush(self.layout, rows);
-        self.scripts.flush(self.layout, rows);
-        self.databases.flush(self.layout, rows);
     }
 
     /// What the state is wanted for as the entry that was applied last leaves it.

@@ -48,9 +48,6 @@ const FOLLOWING_LEVEL: u32 = 33;
 /// The first feature level with [`Reply::BigNumber`].
 const BIG_NUMBERS_LEVEL: u32 = 8;
 
-/// Ends the error of a script that was ended.
-const ADVICE: &str = "Let it do less at a time";
-
 /// What errors call the text of a script, and that of a library.
 const SCRIPT_SOURCE: &str = "user_script";
 const FUNCTION_SOURCE: &str = "user_function";
@@ -67,8 +64,6 @@ pub(in crate::kv) trait Keeper {
     fn effort(&mut self) -> u64;
     /// Hears what all of the script has taken, and whether it was ended for going beyond its limits.
     fn ended(&self, effort: Cost, ran_away: bool);
-    /// Whether nothing stays of a script that is ended so.
-    fn takes_back(&self) -> bool;
     /// How many keys the group has.
     fn keys(&self) -> u64;
     /// Stands for the data of this cluster, in every group.
@@ -92,7 +87,7 @@ pub(in crate::kv) fn run(
     audience: Option<&Audience>,
     keeper: &mut dyn Keeper,
 ) -> Answer {
-    let (room, takes_back) = (keeper.room(), keeper.takes_back());
+    let room = keeper.room();
     // Only an entry tells what the node that asked can read.
     let has_big_numbers = !eval.is_read_only && keeper.level() >= BIG_NUMBERS_LEVEL;
     let limits = at_level(LIMITS, keeper.level());
@@ -127,13 +122,6 @@ pub(in crate::kv) fn run(
         }
         Err(trouble) => {
             ran_away = matches!(trouble, Trouble::Excess(_));
-            let trouble = match trouble {
-                Trouble::Excess(excess) if takes_back => Trouble::Text(format!(
-                    "{}: {excess}. It has changed nothing. {ADVICE}",
-                    exceeded::SCRIPT
-                )),
-                trouble => trouble,
-            };
             let function = prepared.function.as_ref().map(|name| name.escape_ascii().to_string());
             Err(ended(&function.unwrap_or_else(|| eval.name.to_string()), &run, trouble))
         }
@@ -145,11 +133,7 @@ pub(in crate::kv) fn run(
     keeper.ended(Cost::Units(effort), ran_away);
     keeper.ended(Cost::Elements(shown_parts), false);
     let reply = answer.unwrap_or_else(Reply::from);
-    Ok(if news.is_empty() || ran_away && takes_back {
-        reply
-    } else {
-        Reply::Published(news, Box::new(reply))
-    })
+    Ok(if news.is_empty() { reply } else { Reply::Published(news, Box::new(reply)) })
 }
 
 /// These limits as the entries of a feature level have them.
@@ -187,8 +171,10 @@ fn told(trouble: Trouble, limits: Limits) -> (String, Option<u32>) {
         Trouble::Error(value, line) => (format!("ERR {}", value.kind()), line),
         Trouble::Text(text) => (format!("ERR {}", cut(text.as_bytes())), None),
         Trouble::Excess(excess) => {
-            let text =
-                format!("ERR {}: {excess}. What it had written stays. {ADVICE}", exceeded::SCRIPT);
+            let text = format!(
+                "ERR {}: {excess}. What it had written stays. Let it do less at a time",
+                exceeded::SCRIPT
+            );
             (text, None)
         }
     }

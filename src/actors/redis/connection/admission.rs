@@ -1,6 +1,7 @@
 //! What each command goes through before it is carried out.
 
 use super::{Batch, Connection};
+use crate::actors::redis::lateness::Timing;
 use crate::actors::redis::output::{HALF_CLOSED, Output};
 use crate::actors::redis::{audit, redacted, standing};
 use crate::kv::ReplyError;
@@ -25,7 +26,7 @@ impl Connection {
         if self.caller.port.registry.pause.may_hold() && self.pause_left(found).is_some() {
             Box::pin(self.sit_out(found, batch, output)).await?;
         }
-        if self.lateness.may_be_late()
+        if self.lateness.timing != Timing::InTime
             && self.writes(found)
             && Box::pin(self.is_abandoned(output)).await
         {
@@ -54,18 +55,23 @@ impl Connection {
         &mut self,
         output: &mut Output<'_, S>,
     ) -> bool {
-        if !output.has_gone().await || standing::leads_alone(&self.shared) {
-            return false;
+        if self.lateness.timing == Timing::Doubted {
+            let has_gone = !standing::leads_alone(&self.shared) && {
+                // tokio reads a socket that was just accepted unasked (`TcpStream::new_accepted`), and hears of its end
+                // only when it next asks the kernel.
+                tokio::task::yield_now().await;
+                output.has_gone().await
+            };
+            static LATE: Seldom = Seldom::new();
+            if has_gone && let Some(more) = LATE.again() {
+                tracing::warn!(
+                    more,
+                    "writes are refused: their client has closed while this node heard no other"
+                );
+            }
+            self.lateness.timing = if has_gone { Timing::Abandoned } else { Timing::InTime };
         }
-        static LATE: Seldom = Seldom::new();
-        if let Some(more) = LATE.again() {
-            tracing::warn!(
-                more,
-                "a write is refused: its client has closed while this node heard no other"
-            );
-        }
-        self.lateness.abandon();
-        true
+        self.lateness.timing == Timing::Abandoned
     }
 
     /// Not for a client that gives up meanwhile: it may send the same to another node.
