@@ -139,7 +139,7 @@ async fn prepare(
         before.still_fits(planned_on).map_err(conflict)?;
     }
     let mut command = wish.action.command(planned_on)?;
-    if matches!(command, ConfigCommand::DrainNode { .. }) {
+    if matches!(command, ConfigCommand::DrainNode { undo: false, .. }) {
         let look = survey.look().await;
         command = command.around(&before, |node| absence::is_away(node, &look.said));
     }

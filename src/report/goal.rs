@@ -45,7 +45,8 @@ impl Goal {
                 _ => BTreeSet::new(),
             },
             empty: match command {
-                ConfigCommand::DrainNode { node, undo: false, .. } => BTreeSet::from([*node]),
+                ConfigCommand::DrainNode { node, undo: false, .. }
+                | ConfigCommand::DrainAround { node, .. } => BTreeSet::from([*node]),
                 _ => BTreeSet::new(),
             },
         }

@@ -230,7 +230,7 @@ async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answ
             Sent::So { version, .. } => {
                 document.version = version.0;
                 warnings.iter().for_each(|warning| say(warning));
-                break (document, Goal::new(&command, &before, &after));
+                break (document, Goal::new(&placed, &before, &after));
             }
             Sent::Refused(ConfigRefusal::Stale { .. }) if plans < PLANS_MAX => plans += 1,
             Sent::Refused(refusal) => return refused(reach, &refusal),

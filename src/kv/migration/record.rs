@@ -197,3 +197,18 @@ impl From<MoveRefusal> for MoveReply {
         Self::Refused(refusal)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::codec::encode;
+    use crate::kv::migration::MoveLook;
+
+    #[test]
+    fn the_last_variants_keep_their_bytes() {
+        let id = MoveId { source: GroupId(1), number: 7 };
+        assert_eq!(encode(&MoveRecord::Recovered { era: 2 }), [9, 2]);
+        assert_eq!(encode(&Item::Scripts(vec!["s".into()])), [7, 1, 1, b's']);
+        assert_eq!(encode(&MoveLook::FirstPage { id, bytes_max: 3 }), [2, 1, 7, 3]);
+    }
+}

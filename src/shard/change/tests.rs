@@ -97,6 +97,8 @@ fn variants_keep_their_numbers() {
     for (number, command) in (7..).zip(commands) {
         assert_eq!(first(codec::encode(&command)), number, "{command}");
     }
+    let around = ConfigCommand::DrainAround { node, away: [NodeId(4)].into(), planned_on };
+    assert_eq!(codec::encode(&around), [25, 1, 1, 4, 7]);
     assert_eq!(codec::encode(&ConfigQuery::Newest { known: TableVersion(7) }), [0, 7]);
     assert_eq!(codec::encode(&ConfigQuery::Version(TableVersion(7))), [1, 7]);
     assert_eq!(codec::encode(&ConfigQuery::History { until: None, count: 7 }), [2, 0, 7]);
