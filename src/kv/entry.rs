@@ -55,7 +55,7 @@ const VERSIONS: [(u8, u32); 28] = [
 const NEWEST: u8 = VERSIONS[VERSIONS.len() - 1].0;
 /// In the version of an entry with scripts that may write, from that feature level on.
 const WITH_SCRIPTS: u8 = 0x80;
-const WITH_SCRIPTS_LEVEL: u32 = 35;
+pub(super) const WITH_SCRIPTS_LEVEL: u32 = 35;
 const COMMAND: u8 = 0;
 const SESSION_COMMAND: u8 = 1;
 const TICK: u8 = 2;
@@ -243,9 +243,9 @@ impl<'a> EntryReader<'a> {
     /// When it is no payload of this version.
     pub fn new(payload: &'a [u8]) -> Result<Self, PayloadError> {
         let (version, rest) = payload.split_first().ok_or(PayloadError::Short)?;
-        let (has_scripts, version) = (version & WITH_SCRIPTS != 0, version & !WITH_SCRIPTS);
-        let known = VERSIONS.iter().find(|(known, _)| *known == version);
-        let (_, level) = *known.ok_or(PayloadError::Version(version))?;
+        let has_scripts = version & WITH_SCRIPTS != 0;
+        let known = VERSIONS.iter().find(|(known, _)| *known == version & !WITH_SCRIPTS);
+        let (_, level) = *known.ok_or(PayloadError::Version(*version))?;
         let (time, rest) = rest.split_first_chunk().ok_or(PayloadError::Short)?;
         Ok(Self { time: UnixMillis(u64::from_le_bytes(*time)), level, has_scripts, rest })
     }
@@ -262,7 +262,7 @@ impl<'a> EntryReader<'a> {
         self.level
     }
 
-    /// Whether it says that it has scripts that may write: then those that are ended are taken back.
+    /// Whether it says that it has scripts that may write: then those that fail at a limit are taken back.
     #[must_use]
     pub fn has_scripts(&self) -> bool {
         self.has_scripts

@@ -14,8 +14,10 @@ pub(super) const SCRIPT_WRITES: &str = "the script and the commands sent with it
 pub(super) const SWAP: &str = "SWAPDB goes through ";
 pub(super) const FLUSH: &str = "the database has more than ";
 pub(super) const KEY: &str = "key is larger than ";
+/// Within those of scripts that are not taken back.
+pub(super) const STAYS: &str = "What it had written stays";
 
-/// From this feature level on the last three count, and so do keys of several groups and a full disk.
+/// From this feature level on SWAP, FLUSH and KEY count, and so do keys of several groups and a full disk.
 const MORE_LEVEL: u32 = 24;
 
 /// Whether an error stops a transaction of this feature level.

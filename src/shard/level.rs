@@ -41,7 +41,7 @@
 //! | 32 | entries of version 27; INFO in scripts |
 //! | 33 | entries of version 28; scripts [follow Lua](crate::lua::Limits::follows_lua); RESTORE checks the length of names, and the last id of a stream; `PortMessage::Clients` |
 //! | 34 | entries of version 29; a string that has expired while it comes waits as a collection does; `PeerMessage::Account` |
-//! | 35 | `ConfigCommand::DrainAround`; `MoveLook::FirstPage`, `Item::Scripts`; `MoveRecord::Recovered`; entries say whether they have scripts, and one that is ended is taken back |
+//! | 35 | `ConfigCommand::DrainAround`; `MoveLook::FirstPage`, `Item::Scripts`; `MoveRecord::Recovered`; entries say whether they have scripts, and one that fails at a limit is taken back |
 
 /// The newest level that this program knows.
 pub const LEVEL_NEWEST: u32 = 35;

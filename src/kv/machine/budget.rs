@@ -149,7 +149,7 @@ impl Budget {
             if self.level < BEGUN_LEVEL || !command.is_write() {
                 return error;
             }
-            ReplyError::err(format!("{}. What it had written stays", exceeded::SCRIPT_WRITES))
+            ReplyError::err(format!("{}. {}", exceeded::SCRIPT_WRITES, exceeded::STAYS))
         })
     }
 

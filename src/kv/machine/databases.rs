@@ -42,6 +42,14 @@ impl Databases {
         trouble.map_or(Ok(databases), Err)
     }
 
+    /// It is as it was when it was written last.
+    pub(super) fn revert(&mut self, layout: Layout, rows: &impl Rows) -> Result<(), OpenError> {
+        if !self.dirty.is_empty() {
+            *self = Self::open(layout, rows)?;
+        }
+        Ok(())
+    }
+
     /// Writes the rows that changed.
     pub(super) fn flush(&mut self, layout: Layout, rows: &mut impl Rows) {
         for bucket in std::mem::take(&mut self.dirty) {

@@ -46,6 +46,16 @@ impl Due {
         Ok(due)
     }
 
+    /// What is known of the rows as they are, for [`Due::revert`].
+    pub(super) fn known(&self) -> Self {
+        Self { swept: self.swept.clone(), gaps: self.gaps.clone(), stops: BTreeSet::new(), ..*self }
+    }
+
+    /// They are so again.
+    pub(super) fn revert(&mut self, known: &Self) {
+        *self = Self { stops: std::mem::take(&mut self.stops), ..known.known() };
+    }
+
     /// This due row is written.
     pub(super) fn put(&mut self, deadline: UnixMillis, row: &[u8]) {
         self.next = earlier(self.next, Some(deadline));

@@ -9,6 +9,7 @@ use crate::ids::Bucket;
 use crate::kv::acl::Rights;
 use crate::kv::calls::Call;
 use crate::kv::command::Command;
+use crate::kv::entry::WITH_SCRIPTS_LEVEL;
 use crate::kv::eval::{Digest, Eval};
 use crate::kv::reply::Reply;
 use crate::kv::script::{self, Keeper};
@@ -28,6 +29,8 @@ const TOLD: &[u8] = b"told";
 struct Writing<'a, R> {
     machine: &'a mut Machine,
     rows: &'a mut R,
+    /// What it has written has to be taken back.
+    is_void: bool,
 }
 
 impl<R: Rows> Keeper for Writing<'_, R> {
@@ -84,6 +87,11 @@ impl<R: Rows> Keeper for Writing<'_, R> {
         self.machine.budget.level()
     }
 
+    fn take_back(&mut self, has_written: bool) -> bool {
+        self.is_void = has_written;
+        self.machine.attempts.is_some()
+    }
+
     fn may_grow(&self) -> bool {
         !self.machine.budget.has_no_room
     }
@@ -137,6 +145,10 @@ impl<R: Rows> Keeper for Reading<'_, R> {
         self.machine.budget.for_read().level()
     }
 
+    fn take_back(&mut self, _has_written: bool) -> bool {
+        self.level() >= WITH_SCRIPTS_LEVEL
+    }
+
     fn may_grow(&self) -> bool {
         false
     }
@@ -163,7 +175,7 @@ impl Machine {
         Ok(now.max(u64::from_le_bytes(told).saturating_add(1)))
     }
 
-    fn script_ended(&self, effort: Cost, ran_away: bool) {
+    pub(super) fn script_ended(&self, effort: Cost, ran_away: bool) {
         self.effort.spend(effort);
         if ran_away {
             self.runaways.count();
@@ -213,7 +225,10 @@ impl Machine {
         };
         self.work.set(0);
         self.effort.take();
-        script::run(&prepared, eval, rights, audience, &mut Writing { machine: self, rows })
+        self.attempt_script(|machine| {
+            let mut keeper = Writing { machine, rows, is_void: false };
+            (script::run(&prepared, eval, rights, audience, &mut keeper), keeper.is_void)
+        })
     }
 
     /// The same for one that only reads.

@@ -32,9 +32,12 @@ impl MoveLedger {
         Ok(Self { moves, dirty: false, revision: 0 })
     }
 
-    /// It takes the place of one of this revision.
-    pub(super) fn succeed(&mut self, revision: u64) {
-        self.revision = revision + 1;
+    /// It is as it was when it was written last.
+    pub(super) fn revert(&mut self, layout: Layout, rows: &impl Rows) -> Result<(), OpenError> {
+        if self.dirty {
+            *self = Self { revision: self.revision + 1, ..Self::open(layout, rows)? };
+        }
+        Ok(())
     }
 
     /// Writes the row if it changed.

@@ -19,7 +19,7 @@
 //! | `notes` | key events, changed keys and counts, for those who listen |
 //! | `scripts`, `keepers` | scripts that are known by their names, and how one runs and sees keys |
 //! | `runaways` | how long one entry may hold up its group |
-//! | `attempts` | an entry begins anew without a script that was ended |
+//! | `attempts` | an entry begins anew without a script that has failed at a limit |
 //! | `libraries` | libraries of functions |
 //! | `databases` | keys of databases 1 to 15, counted |
 //! | `slot` | one key: found, written, removed, counted, with its place in the index of deadlines |

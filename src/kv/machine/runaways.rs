@@ -16,7 +16,7 @@ use crate::kv::reply::ReplyError;
 use std::cell::Cell;
 
 /// One alone costs nobody else an error.
-const RUNAWAYS_MAX: u32 = 2;
+pub(super) const RUNAWAYS_MAX: u32 = 2;
 /// From this feature level on they are counted.
 const RUNAWAYS_LEVEL: u32 = 12;
 /// From this one on the units of other clients behind them go into another entry.

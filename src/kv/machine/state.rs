@@ -1,5 +1,6 @@
 //! The machine itself: what it keeps in memory, how it is born and opened, and writes that down.
 
+use super::attempts::Attempts;
 use super::bells::Bells;
 use super::buckets::Buckets;
 use super::budget::Budget;
@@ -140,6 +141,8 @@ pub struct Machine {
     pub(super) effort: Effort,
     pub(super) runaways: Runaways,
     pub(super) queue: Queue,
+    /// While an entry with scripts is applied.
+    pub(super) attempts: Option<Attempts>,
 }
 
 const SESSION: &[u8] = b"session";
@@ -235,6 +238,7 @@ impl Machine {
             effort: Effort::default(),
             runaways: Runaways::default(),
             queue: Queue::default(),
+            attempts: None,
         }
     }
 
@@ -282,11 +286,7 @@ impl Machine {
     /// Writes down what is kept in memory, so that the rows are all there is to know.
     pub fn flush_meta(&mut self, rows: &mut impl Rows) {
         self.buckets.flush(self.layout, rows);
-        self.moves.flush(self.layout, rows);
-        self.trees.flush(self.layout, rows);
-        self.watches.flush(self.layout, rows);
-        self.scripts.flush(self.layout, rows);
-        self.databases.flush(self.layout, rows);
+        self.flush_ledgers(rows);
         self.sessions.flush(|name, row| match row {
             Some(row) => rows.put(self.layout.meta(SESSION, name), row),
             None => rows.delete(self.layout.meta(SESSION, name)),
@@ -296,6 +296,15 @@ impl Machine {
             return Meta { applied, ..self.meta }.write(self.layout, rows);
         }
         self.meta.write(self.layout, rows);
+    }
+
+    /// That part of it which costs no more to write than what has changed.
+    pub(super) fn flush_ledgers(&mut self, rows: &mut impl Rows) {
+        self.moves.flush(self.layout, rows);
+        self.trees.flush(self.layout, rows);
+        self.watches.flush(self.layout, rows);
+        self.scripts.flush(self.layout, rows);
+        self.databases.flush(self.layout, rows);
     }
 
     /// What the state is wanted for as the entry that was applied last leaves it.

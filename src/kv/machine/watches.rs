@@ -92,6 +92,14 @@ impl Watches {
         trouble.map_or(Ok(watches), Err)
     }
 
+    /// It is as it was when it was written last.
+    pub(super) fn revert(&mut self, layout: Layout, rows: &impl Rows) -> Result<(), OpenError> {
+        if !self.dirty.is_empty() {
+            *self = Self::open(layout, rows)?;
+        }
+        Ok(())
+    }
+
     /// Writes the rows that changed.
     pub(super) fn flush(&mut self, layout: Layout, rows: &mut impl Rows) {
         self.stale.drain(..).for_each(|row| rows.delete(row));

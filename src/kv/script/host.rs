@@ -78,6 +78,9 @@ pub(super) struct Redis<'a> {
     pub(super) damage: Option<DamagedRow>,
     /// Units that it has taken, once it is over.
     pub(super) effort: u64,
+    pub(super) has_written: bool,
+    /// One of its commands was refused for [a limit](exceeded::is_one).
+    pub(super) has_met_limit: bool,
 }
 
 impl<'a> Redis<'a> {
@@ -109,6 +112,8 @@ impl<'a> Redis<'a> {
             published: 0,
             damage: None,
             effort: 0,
+            has_written: false,
+            has_met_limit: false,
         }
     }
 
@@ -131,9 +136,14 @@ impl<'a> Redis<'a> {
             }
             Err(error) => (Found::named_by(words), End::Rejected, Err(error)),
         };
+        self.has_met_limit |= self.is_of_limit(&reply);
         let caught = reply.as_ref().err().filter(|_| catches).map(|error| error.code.as_str());
         self.keeper.note(&Call { found, words, database: self.database, end, caught });
         reply
+    }
+
+    fn is_of_limit(&self, reply: &Result<Reply, ReplyError>) -> bool {
+        reply.as_ref().is_err_and(|error| exceeded::is_one(&error.code, &error.text, self.level))
     }
 
     fn admit(&mut self, words: &[Bytes]) -> Result<Found, ReplyError> {
@@ -261,12 +271,15 @@ impl<'a> Redis<'a> {
         if let Some(rights) = self.rights {
             command = command.limited(rights);
         }
-        match self.keeper.carry(&command) {
+        let reply = match self.keeper.carry(&command) {
             Ok(Reply::Error(error)) | Err(Fault::Refused(error)) => Err(error),
             Ok(reply) => Ok(reply),
             Err(Fault::Elsewhere(_)) => Err(ReplyError::torn()),
             Err(Fault::Damaged(row)) => Err(self.damaged(row)),
-        }
+        };
+        // Other errors may come halfway.
+        self.has_written |= command.is_write() && !self.is_of_limit(&reply);
+        reply
     }
 
     fn damaged(&mut self, row: DamagedRow) -> ReplyError {

@@ -64,6 +64,8 @@ pub(in crate::kv) trait Keeper {
     fn effort(&mut self) -> u64;
     /// Hears what all of the script has taken, and whether it was ended for going beyond its limits.
     fn ended(&self, effort: Cost, ran_away: bool);
+    /// The script has failed at a limit that Redis does not have: whether nothing of it stays.
+    fn take_back(&mut self, has_written: bool) -> bool;
     /// How many keys the group has.
     fn keys(&self) -> u64;
     /// Stands for the data of this cluster, in every group.
@@ -126,13 +128,21 @@ pub(in crate::kv) fn run(
             Err(ended(&function.unwrap_or_else(|| eval.name.to_string()), &run, trouble))
         }
     });
-    let Redis { damage, news, effort, .. } = redis;
+    let Redis { damage, mut news, effort, has_written, has_met_limit, .. } = redis;
     if let Some(row) = damage {
         return Err(Fault::Damaged(row));
     }
     keeper.ended(Cost::Units(effort), ran_away);
     keeper.ended(Cost::Elements(shown_parts), false);
-    let reply = answer.unwrap_or_else(Reply::from);
+    let mut reply = answer.unwrap_or_else(Reply::from);
+    // The words alone will not do: a script may make them up.
+    if let Reply::Error(error) = &mut reply
+        && (ran_away || has_met_limit && exceeded::is_one(&error.code, &error.text, keeper.level()))
+        && keeper.take_back(has_written)
+    {
+        error.text = error.text.replace(exceeded::STAYS, "It has changed nothing");
+        news.clear();
+    }
     Ok(if news.is_empty() { reply } else { Reply::Published(news, Box::new(reply)) })
 }
 
@@ -172,8 +182,9 @@ fn told(trouble: Trouble, limits: Limits) -> (String, Option<u32>) {
         Trouble::Text(text) => (format!("ERR {}", cut(text.as_bytes())), None),
         Trouble::Excess(excess) => {
             let text = format!(
-                "ERR {}: {excess}. What it had written stays. Let it do less at a time",
-                exceeded::SCRIPT
+                "ERR {}: {excess}. {}. Let it do less at a time",
+                exceeded::SCRIPT,
+                exceeded::STAYS
             );
             (text, None)
         }

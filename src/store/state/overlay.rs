@@ -181,25 +181,25 @@ impl Overlay {
     /// Throws away the changes of keys with this prefix, and what was said of `group`.
     pub fn discard(&mut self, prefix: &[u8], group: GroupId) {
         self.active.applied.remove(&group);
-        self.undo(prefix);
+        self.forget_active(|_, key| key.starts_with(prefix));
     }
 
     /// The same for the rows alone, which may yet come to the store by another way: so all that it has of them leaves
     /// the cache. That goes through all rows at once.
     pub fn take_back(&mut self, prefix: &[u8]) {
-        self.undo(prefix);
+        self.forget_active(|_, key| key.starts_with(prefix));
         let written = self.last_written();
         self.cache.get_mut().sweep(0, usize::MAX, written, |key| key.starts_with(prefix));
     }
 
-    /// The rows with this prefix are as they were at the last freeze.
-    fn undo(&mut self, prefix: &[u8]) {
+    /// These rows are as they were at the last freeze.
+    fn forget_active(&mut self, is_one: impl Fn(RowId, &[u8]) -> bool) {
         let cache = self.cache.get_mut();
         (self.active.freezing, self.journal) = (None, None);
         self.shelf.take();
         for &id in self.active.rows.take().all() {
             let row = cache.row(id);
-            if !row.key().starts_with(prefix) {
+            if !is_one(id, row.key()) {
                 self.active.rows.get_mut().push(id, row.key());
                 continue;
             }

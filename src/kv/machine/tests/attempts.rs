@@ -1,13 +1,13 @@
-//! A script that is ended leaves nothing behind, and costs the other commands of its entry nothing.
+//! A script that fails at a limit leaves nothing behind, and costs the other commands of its entry nothing.
 
 use super::closed::{drawn, patterns, replica, word};
 use super::moves::begin;
-use super::{Dice, Replica, b, bulk, error, get, line, parsed};
+use super::{Dice, Replica, START, b, bulk, error, get, line, parsed};
 use crate::ids::{Bucket, GroupId};
 use crate::kv::migration::Ranges;
 use crate::kv::{Command, EntryBuilder, EventClasses, Interest, Reply, SessionRef};
 use crate::limits::BUCKETS;
-use crate::shard::LEVEL_NEWEST;
+use crate::shard::{LEVEL_NEWEST, bucket_of};
 use crate::time::UnixMillis;
 use bytes::Bytes;
 
@@ -33,6 +33,39 @@ fn it_is_taken_back_from_level_35_on() {
         assert!(error(&reply).contains(words), "{reply:?}");
         assert_eq!(replica.read(&get("k")), left);
     }
+}
+
+#[test]
+fn so_it_is_at_other_limits_but_not_at_errors_of_redis_or_of_its_own() {
+    let others = (0..BUCKETS).filter(|bucket| *bucket != bucket_of(b"elsewhere").0);
+    for (last, code, stays) in [
+        ("redis.call('set', 'elsewhere', 1)", "CROSSSLOT", false),
+        ("redis.call('append', 'k', ('x'):rep(200))", "ERR", false),
+        ("redis.call('lpop', 'k')", "WRONGTYPE", true),
+        ("return redis.error_reply('CROSSSLOT made up')", "CROSSSLOT", true),
+        ("redis.pcall('set', 'elsewhere', 1) error('its own')", "ERR", true),
+    ] {
+        let mut replica = Replica::with_buckets(others.clone());
+        let text = format!("redis.call('set', 'k', 'v') redis.call('publish', 'c', 'm') {last}");
+        let reply = replica.run_at(LEVEL_NEWEST, &parsed(&["EVAL", &text, "0"]));
+        assert!(error(&reply).starts_with(code), "{last}: {reply:?}");
+        let left = (replica.read(&get("k")) != Reply::Nil, !replica.machine.take_said().is_empty());
+        assert_eq!(left, (stays, stays), "{last}");
+    }
+}
+
+#[test]
+fn scripts_that_their_client_has_given_up_make_no_more_attempts() {
+    let (mut replica, expires) = (Replica::new(), UnixMillis(START + 1_000));
+    let mut entry = EntryBuilder::new(UnixMillis(START)).of_level(35);
+    for sequence in 1..=5 {
+        let request = SessionRef { client: 1, sequence, lowest_unanswered: sequence, expires };
+        entry.push(&greedy(&[["SET", "k", "v"].map(b).to_vec()]), Some(request));
+    }
+    let payload = entry.finish();
+    assert_eq!(payload[0], 128 + 29);
+    let replies = replica.apply(&payload);
+    assert!(replies[2..].iter().all(|reply| error(reply).ends_with("(not done)")), "{replies:?}");
 }
 
 /// The commands of an entry for who has scripts with calls, and for who has the same ones without.

@@ -1,6 +1,7 @@
 //! What rows were before the present entry has written them, so that it can begin anew.
 //!
-//! Only those are copied that the store lacks. Nothing is frozen within an entry, so it keeps the others as they were.
+//! Only those are copied that the store lacks. Nothing is frozen within an entry, so it keeps the others as they were:
+//! these just leave the cache, for an entry may have deleted more than fits into memory.
 
 use super::Overlay;
 use crate::store::state::batch::Value;
@@ -29,16 +30,12 @@ impl Journal {
 impl Overlay {
     pub(super) fn play_back(&mut self) {
         let Some(Journal(rows)) = self.journal.take() else { return };
+        self.forget_active(|id, _| matches!(rows.get(&id), Some(Before::Stored)));
         for (id, before) in rows {
-            let key = self.cache.get_mut().row(id).key().to_vec();
-            let value = match before {
-                Before::Unwritten(value) => value,
-                Before::Stored => self.store.get(&key).unwrap_or_else(|error| {
-                    _ = self.error.set(error);
-                    None
-                }),
-            };
-            self.set(&key, Value::of(value.as_ref()));
+            if let Before::Unwritten(value) = before {
+                let key = self.cache.get_mut().row(id).key().to_vec();
+                self.set(&key, Value::of(value.as_ref()));
+            }
         }
         self.journal = Some(Journal::default());
     }
