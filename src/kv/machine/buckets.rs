@@ -24,7 +24,6 @@ use crate::shard::{BucketRange, FIRST_EPOCH};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::sync::Arc;
 
 const NAME: &[u8] = b"buckets";
@@ -114,9 +113,9 @@ pub(super) struct Buckets {
 /// How it was.
 #[derive(Debug, Default, PartialEq, Eq)]
 struct Before {
-    /// A bit for each of `chunks`.
-    saved: u128,
-    chunks: Vec<(u8, Vec<BucketState>)>,
+    /// For each chunk, a bit for each bucket that is among `states`.
+    saved: Vec<u128>,
+    states: Vec<(Bucket, BucketState)>,
     /// Once any has changed.
     forwards: Option<BTreeMap<Bucket, Forward>>,
     forgotten: u64,
@@ -180,7 +179,7 @@ impl Buckets {
             let first = u16::from(chunk) * CHUNK;
             let forwards = self.forwards.range(Bucket(first)..Bucket(first + CHUNK));
             let forwards: Vec<_> = forwards.map(|(bucket, forward)| (*bucket, *forward)).collect();
-            let states = &self.states[places(chunk)];
+            let states = &self.states[usize::from(first)..usize::from(first + CHUNK)];
             let row = match before {
                 Some((alike, row)) if forwards.is_empty() && alike == states => row,
                 _ => Bytes::from(codec::encode(&(states, &forwards))),
@@ -192,14 +191,18 @@ impl Buckets {
 
     /// Whether changes from now on may have to be [reverted](Buckets::revert).
     pub(super) fn set_revertible(&mut self, yes: bool) {
-        self.before = yes.then(|| Before { forgotten: self.forgotten, ..Before::default() });
+        let saved = || vec![0; chunks().into()];
+        self.before =
+            yes.then(|| Before { saved: saved(), forgotten: self.forgotten, ..Before::default() });
     }
 
     /// All is as it was when they became revertible, which they stay.
     pub(super) fn revert(&mut self) {
-        let Some(Before { chunks, forwards, forgotten, .. }) = self.before.take() else { return };
+        let Some(Before { states: saved, forwards, forgotten, .. }) = self.before.take() else {
+            return;
+        };
         let mut states = std::mem::take(&mut self.states);
-        chunks.iter().for_each(|(chunk, saved)| states[places(*chunk)].copy_from_slice(saved));
+        saved.into_iter().for_each(|(bucket, state)| states[usize::from(bucket.0)] = state);
         let forwards = forwards.unwrap_or_else(|| std::mem::take(&mut self.forwards));
         *self = Self { dirty: self.dirty, forgotten, ..Self::of_states(states, forwards) };
         self.set_revertible(true);
@@ -209,9 +212,11 @@ impl Buckets {
     fn touch(&mut self, bucket: Bucket) {
         let chunk = chunk_of(bucket);
         self.dirty |= 1 << chunk;
-        if let Some(before) = self.before.as_mut().filter(|it| it.saved >> chunk & 1 == 0) {
-            before.saved |= 1 << chunk;
-            before.chunks.push((chunk, self.states[places(chunk)].to_vec()));
+        let Some(before) = &mut self.before else { return };
+        let (saved, bit) = (&mut before.saved[usize::from(chunk)], 1 << (bucket.0 % CHUNK));
+        if *saved & bit == 0 {
+            *saved |= bit;
+            before.states.push((bucket, self.states[usize::from(bucket.0)]));
         }
     }
 
@@ -378,11 +383,6 @@ impl Buckets {
 
 fn chunks() -> u8 {
     u8::try_from(BUCKETS / CHUNK).expect("128 chunks of 128 buckets")
-}
-
-fn places(chunk: u8) -> Range<usize> {
-    let (chunk, size) = (usize::from(chunk), usize::from(CHUNK));
-    chunk * size..(chunk + 1) * size
 }
 
 fn chunk_of(bucket: Bucket) -> u8 {

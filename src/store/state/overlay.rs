@@ -56,8 +56,7 @@ pub struct Overlay {
     /// Rows that were found in the cache since one was not.
     hits: Cell<u64>,
     active: Active,
-    /// While writes may have to be reverted.
-    journal: Option<Journal>,
+    journal: Journal,
     /// Oldest first.
     frozen: VecDeque<Frozen>,
     frozen_bytes: usize,
@@ -116,7 +115,7 @@ impl Overlay {
             id,
             store,
             active: Active::default(),
-            journal: None,
+            journal: Journal::default(),
             frozen: VecDeque::new(),
             frozen_bytes: 0,
             ever_frozen_bytes: 0,
@@ -195,7 +194,8 @@ impl Overlay {
     /// These rows are as they were at the last freeze.
     fn forget_active(&mut self, is_one: impl Fn(RowId, &[u8]) -> bool) {
         let cache = self.cache.get_mut();
-        (self.active.freezing, self.journal) = (None, None);
+        self.active.freezing = None;
+        self.journal.reset(false);
         self.shelf.take();
         for &id in self.active.rows.take().all() {
             let row = cache.row(id);
@@ -368,9 +368,9 @@ impl Overlay {
         let (known, before) = (cache.find_again(key), cache.bytes());
         let id = known.unwrap_or_else(|| cache.add(key, value, batch));
         let row = cache.row(id);
-        if let Some(journal) = &mut self.journal {
+        if self.journal.is_on {
             let is_unwritten = known.is_some() && row.batch.0 + self.frozen.len() as u64 >= batch.0;
-            journal.note(id, is_unwritten.then(|| row.value()));
+            self.journal.note(id, is_unwritten.then(|| row.value()));
         }
         if known.is_some() && row.batch == batch {
             self.active.bytes -= row.bytes();
@@ -502,7 +502,7 @@ impl Rows for Overlay {
     }
 
     fn set_revertible(&mut self, yes: bool) {
-        self.journal = yes.then(Journal::default);
+        self.journal.reset(yes);
     }
 
     fn revert(&mut self) {
