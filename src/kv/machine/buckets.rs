@@ -198,13 +198,12 @@ impl Buckets {
 
     /// All is as it was when they became revertible, which they stay.
     pub(super) fn revert(&mut self) {
-        let Some(Before { states: saved, forwards, forgotten, .. }) = self.before.take() else {
-            return;
-        };
-        let mut states = std::mem::take(&mut self.states);
-        saved.into_iter().for_each(|(bucket, state)| states[usize::from(bucket.0)] = state);
-        let forwards = forwards.unwrap_or_else(|| std::mem::take(&mut self.forwards));
-        *self = Self { dirty: self.dirty, forgotten, ..Self::of_states(states, forwards) };
+        let Some(Before { states, forwards, forgotten, .. }) = self.before.take() else { return };
+        states
+            .into_iter()
+            .for_each(|(bucket, before)| self.change(bucket, |state| *state = before));
+        self.forwards = forwards.unwrap_or_else(|| std::mem::take(&mut self.forwards));
+        self.forgotten = forgotten;
         self.set_revertible(true);
     }
 

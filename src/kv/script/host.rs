@@ -79,8 +79,8 @@ pub(super) struct Redis<'a> {
     /// Units that it has taken, once it is over.
     pub(super) effort: u64,
     pub(super) has_written: bool,
-    /// One of its commands was refused for [a limit](exceeded::is_one).
-    pub(super) has_met_limit: bool,
+    /// The text of the last error by which a command has met [a limit](exceeded::is_one).
+    pub(super) limit: Option<String>,
 }
 
 impl<'a> Redis<'a> {
@@ -113,7 +113,7 @@ impl<'a> Redis<'a> {
             damage: None,
             effort: 0,
             has_written: false,
-            has_met_limit: false,
+            limit: None,
         }
     }
 
@@ -136,14 +136,16 @@ impl<'a> Redis<'a> {
             }
             Err(error) => (Found::named_by(words), End::Rejected, Err(error)),
         };
-        self.has_met_limit |= self.is_of_limit(&reply);
+        if let Some(error) = self.limit_in(&reply) {
+            self.limit = Some(error.text.clone());
+        }
         let caught = reply.as_ref().err().filter(|_| catches).map(|error| error.code.as_str());
         self.keeper.note(&Call { found, words, database: self.database, end, caught });
         reply
     }
 
-    fn is_of_limit(&self, reply: &Result<Reply, ReplyError>) -> bool {
-        reply.as_ref().is_err_and(|error| exceeded::is_one(&error.code, &error.text, self.level))
+    fn limit_in<'r>(&self, reply: &'r Result<Reply, ReplyError>) -> Option<&'r ReplyError> {
+        reply.as_ref().err().filter(|error| exceeded::is_one(&error.code, &error.text, self.level))
     }
 
     fn admit(&mut self, words: &[Bytes]) -> Result<Found, ReplyError> {
@@ -278,7 +280,7 @@ impl<'a> Redis<'a> {
             Err(Fault::Damaged(row)) => Err(self.damaged(row)),
         };
         // Other errors may come halfway.
-        self.has_written |= command.is_write() && !self.is_of_limit(&reply);
+        self.has_written |= command.is_write() && self.limit_in(&reply).is_none();
         reply
     }
 

@@ -128,16 +128,16 @@ pub(in crate::kv) fn run(
             Err(ended(&function.unwrap_or_else(|| eval.name.to_string()), &run, trouble))
         }
     });
-    let Redis { damage, mut news, effort, has_written, has_met_limit, .. } = redis;
+    let Redis { damage, mut news, effort, has_written, limit, .. } = redis;
     if let Some(row) = damage {
         return Err(Fault::Damaged(row));
     }
     keeper.ended(Cost::Units(effort), ran_away);
     keeper.ended(Cost::Elements(shown_parts), false);
     let mut reply = answer.unwrap_or_else(Reply::from);
-    // The words alone will not do: a script may make them up.
+    // A script may catch such an error, and raise it again within words of its own.
     if let Reply::Error(error) = &mut reply
-        && (ran_away || has_met_limit && exceeded::is_one(&error.code, &error.text, keeper.level()))
+        && (ran_away || limit.is_some_and(|limit| error.text.contains(&limit)))
         && keeper.take_back(has_written)
     {
         error.text = error.text.replace(exceeded::STAYS, "It has changed nothing");

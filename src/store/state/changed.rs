@@ -30,6 +30,22 @@ impl Changed {
         self.unsorted[space(key)].push(id);
     }
 
+    /// Takes some out of those that came behind so many others.
+    pub(super) fn remove_late(
+        &mut self,
+        cache: &RowCache,
+        since: usize,
+        is_one: impl Fn(&RowId) -> bool,
+    ) {
+        let late = self.all.len() - since;
+        for rows in &mut self.unsorted {
+            rows.extract_if(rows.len().saturating_sub(late).., |id| is_one(id)).for_each(drop);
+        }
+        for id in self.all.extract_if(since.., |id| is_one(id)) {
+            self.sorted.remove(&RowKey::from(cache.row(id).key()));
+        }
+    }
+
     /// The first of those from this key on that is before `to`.
     pub(super) fn first(&mut self, cache: &RowCache, from: &[u8], to: &[u8]) -> Option<RowId> {
         let is_one = from.len() > SPACE_AT && from.get(..=SPACE_AT) == to.get(..=SPACE_AT);

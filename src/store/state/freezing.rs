@@ -5,7 +5,7 @@ use super::batch::Batch;
 use super::cache::{RowCache, RowId};
 use super::warm::WARMED_ROWS;
 
-/// See the module's first lines. The active rows only become more while there is one.
+/// See the module's first lines. The rows that were active when it began stay so.
 #[derive(Default)]
 pub(super) struct Freezing {
     batch: Batch,
@@ -39,7 +39,7 @@ impl Freezing {
         self.copied < self.planned
     }
 
-    /// A row that was active already has changed.
+    /// A row that was active already has changed, and will stay active.
     pub(super) fn changed(&mut self, id: RowId) {
         self.again.push(id);
     }

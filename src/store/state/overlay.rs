@@ -180,26 +180,26 @@ impl Overlay {
     /// Throws away the changes of keys with this prefix, and what was said of `group`.
     pub fn discard(&mut self, prefix: &[u8], group: GroupId) {
         self.active.applied.remove(&group);
-        self.forget_active(|_, key| key.starts_with(prefix));
+        self.undo(prefix);
     }
 
     /// The same for the rows alone, which may yet come to the store by another way: so all that it has of them leaves
     /// the cache. That goes through all rows at once.
     pub fn take_back(&mut self, prefix: &[u8]) {
-        self.forget_active(|_, key| key.starts_with(prefix));
+        self.undo(prefix);
         let written = self.last_written();
         self.cache.get_mut().sweep(0, usize::MAX, written, |key| key.starts_with(prefix));
     }
 
-    /// These rows are as they were at the last freeze.
-    fn forget_active(&mut self, is_one: impl Fn(RowId, &[u8]) -> bool) {
+    /// The rows with this prefix are as they were at the last freeze.
+    fn undo(&mut self, prefix: &[u8]) {
         let cache = self.cache.get_mut();
         self.active.freezing = None;
-        self.journal.reset(false);
+        self.journal.reset(None);
         self.shelf.take();
         for &id in self.active.rows.take().all() {
             let row = cache.row(id);
-            if !is_one(id, row.key()) {
+            if !row.key().starts_with(prefix) {
                 self.active.rows.get_mut().push(id, row.key());
                 continue;
             }
@@ -368,14 +368,15 @@ impl Overlay {
         let (known, before) = (cache.find_again(key), cache.bytes());
         let id = known.unwrap_or_else(|| cache.add(key, value, batch));
         let row = cache.row(id);
-        if self.journal.is_on {
+        // A freeze must not hear of a row that a revert may take out: it finds that among the later ones.
+        let may_leave = self.journal.is_on() && {
             let is_unwritten = known.is_some() && row.batch.0 + self.frozen.len() as u64 >= batch.0;
-            self.journal.note(id, is_unwritten.then(|| row.value()));
-        }
+            self.journal.note(id, is_unwritten.then(|| row.value()))
+        };
         if known.is_some() && row.batch == batch {
             self.active.bytes -= row.bytes();
             self.active.rewrites += usize::from(matches!(value, Value::Small(_)));
-            self.active.freezing.iter_mut().for_each(|freezing| freezing.changed(id));
+            self.active.freezing.iter_mut().filter(|_| !may_leave).for_each(|it| it.changed(id));
         } else {
             self.active.rows.get_mut().push(id, key);
         }
@@ -502,7 +503,7 @@ impl Rows for Overlay {
     }
 
     fn set_revertible(&mut self, yes: bool) {
-        self.journal.reset(yes);
+        self.journal.reset(yes.then(|| self.active.rows.get_mut().all().len()));
     }
 
     fn revert(&mut self) {

@@ -41,6 +41,7 @@ fn so_it_is_at_other_limits_but_not_at_errors_of_redis_or_of_its_own() {
     for (last, code, stays) in [
         ("redis.call('set', 'elsewhere', 1)", "CROSSSLOT", false),
         ("redis.call('append', 'k', ('x'):rep(200))", "ERR", false),
+        ("error('no: ' .. redis.pcall('get', 'elsewhere').err)", "ERR", false),
         ("redis.call('lpop', 'k')", "WRONGTYPE", true),
         ("return redis.error_reply('CROSSSLOT made up')", "CROSSSLOT", true),
         ("redis.pcall('set', 'elsewhere', 1) error('its own')", "ERR", true),

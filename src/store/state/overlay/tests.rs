@@ -23,8 +23,8 @@ fn the_overlay_remembers_a_failed_read() {
 enum Op {
     Put(u8, u8),
     Delete(u8),
-    /// These rows are written, or with `None` deleted, and that is reverted: twice over.
-    Revert(Vec<(u8, Option<u8>)>),
+    /// These rows are written, or with `None` deleted, and that is reverted: twice over. Then so many of them stay.
+    Revert(Vec<(u8, Option<u8>)>, usize),
     Applied,
     /// So many bytes of the next freeze.
     Ahead(usize),
@@ -51,11 +51,23 @@ fn value_of(byte: u8) -> Vec<u8> {
     vec![byte; usize::from(byte).pow(3) / 3_000]
 }
 
+/// As an entry does it, which also reads ranges and shelves nodes.
+fn write(overlay: &mut Overlay, (key, value): (u8, Option<u8>)) {
+    let Some(value) = value.map(value_of).map(Bytes::from) else { return overlay.delete(row(key)) };
+    overlay.put(row(key), value.clone());
+    if key % 3 == 0 {
+        overlay.range(&row(key), &row(key + 1), &mut |_, _| true);
+        let node = row(key).try_into().expect("it is as long");
+        overlay.shelve(&node, || Some((value, Signposts::default())));
+    }
+}
+
 fn op() -> impl Strategy<Value = Op> {
     prop_oneof![
         6 => (0..40u8, any::<u8>()).prop_map(|(key, value)| Op::Put(key, value)),
         3 => (0..40u8).prop_map(Op::Delete),
-        2 => prop::collection::vec((0..40u8, any::<Option<u8>>()), 0..12).prop_map(Op::Revert),
+        3 => (prop::collection::vec((0..40u8, any::<Option<u8>>()), 0..20), 0..20usize)
+            .prop_map(|(writes, staying)| Op::Revert(writes, staying)),
         1 => Just(Op::Applied),
         3 => (1..2_000usize).prop_map(Op::Ahead),
         2 => Just(Op::Freeze),
@@ -86,18 +98,20 @@ proptest! {
                     overlay.put(row(key), value_of(value).into());
                     model.insert(row(key), value_of(value));
                 }
-                Op::Revert(writes) => {
+                Op::Revert(writes, staying) => {
+                    let (was_freezing, staying) = (overlay.is_freezing(), staying.min(writes.len()));
                     overlay.set_revertible(true);
                     for attempt in [&writes[writes.len() / 2..], &writes] {
-                        for &(key, value) in attempt {
-                            match value {
-                                Some(value) => overlay.put(row(key), value_of(value).into()),
-                                None => overlay.delete(row(key)),
-                            }
-                        }
+                        attempt.iter().for_each(|one| write(&mut overlay, *one));
                         overlay.revert();
                     }
+                    for &(key, value) in &writes[..staying] {
+                        write(&mut overlay, (key, value));
+                        model.remove(&row(key));
+                        model.extend(value.map(|value| (row(key), value_of(value))));
+                    }
                     overlay.set_revertible(false);
+                    prop_assert_eq!(overlay.is_freezing(), was_freezing);
                 }
                 Op::Delete(key) => {
                     overlay.delete(row(key));
