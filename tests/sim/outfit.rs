@@ -63,21 +63,21 @@ impl Outfit {
             (Self::Text, action) => plain(key, action),
             (Self::List, Action::Get) => words("LRANGE", &key, &["0", "-1"]),
             (Self::List, Action::Take) => words("LPOP", &key, &["1000000"]),
-            (Self::List, Action::Set(text)) => Command::Together {
-                watched: Vec::new(),
-                commands: vec![
+            (Self::List, Action::Set(text)) => {
+                let mut commands = vec![
                     // What is kept of it has to be the same on all replicas.
                     Command::Watch { keys: vec![key.clone()] },
                     Command::Del { keys: vec![key.clone()] },
                     words("RPUSH", &key, &[text]),
-                    // It is ended for its memory, and its whole entry is applied again without it.
-                    script(
-                        &key,
-                        "redis.call('rpush', KEYS[1], 'never') return ('x'):rep(2^27)",
-                        &[],
-                    ),
-                ],
-            },
+                ];
+                // It is ended for its memory, and its whole entry is applied again without it. In every other
+                // transaction only: where it is the last command, nobody would notice that one is left out.
+                if text.bytes().fold(0, u8::wrapping_add).is_multiple_of(2) {
+                    let lines = "redis.call('rpush', KEYS[1], 'never') return ('x'):rep(2^27)";
+                    commands.push(script(&key, lines, &[]));
+                }
+                Command::Together { watched: Vec::new(), commands }
+            }
             (Self::List, Action::SetIfAbsent(text)) => {
                 let lines = "if redis.call('exists', KEYS[1]) == 1 then return 0 end \
                              return redis.call('rpush', KEYS[1], ARGV[1])";
