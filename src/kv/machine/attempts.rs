@@ -5,8 +5,8 @@
 //! script began. There is one to where its entry began: that is applied again, and in place of the script stands its
 //! error. It counts as [ended](super::runaways), so there are three attempts at most.
 //!
-//! Must always hold: a void attempt leaves nothing but what the next would do as well: bells that have rung, and
-//! sessions that were begun, acknowledged or have expired.
+//! Must always hold: a void attempt leaves nothing but bells that have rung, and sessions that were begun, acknowledged
+//! or have expired, the same on all replicas. To go back costs as much as the entry has changed.
 
 use super::desk::Desk;
 use super::due::Due;
@@ -15,7 +15,6 @@ use super::libraries::Functions;
 use super::runaways::RUNAWAYS_MAX;
 use super::shares::Written;
 use super::state::Machine;
-use super::trees::Trees;
 use crate::effort::Cost;
 use crate::kv::entry::EntryReader;
 use crate::kv::exceeded;
@@ -83,6 +82,7 @@ impl Machine {
     fn set_revertible(&mut self, rows: &mut impl Rows, yes: bool) {
         rows.set_revertible(yes);
         self.buckets.set_revertible(yes);
+        self.trees.set_revertible(yes);
         self.sessions.set_revertible(yes);
         self.attempts = yes.then(Attempts::default);
     }
@@ -98,7 +98,7 @@ impl Machine {
         self.watches.revert(self.layout, rows)?;
         self.scripts.revert(self.layout, rows)?;
         self.databases.revert(self.layout, rows)?;
-        self.trees = Trees::open(self.layout, rows)?;
+        self.trees.revert(self.layout, rows)?;
         if self.functions.libraries.version != outset.functions {
             self.functions = Functions::open(self.layout, rows)?;
         }
@@ -121,8 +121,9 @@ impl Machine {
             self.script_ended(Cost::Units(effort), true);
             return Ok(error);
         }
-        // They are not all counted if their client has given one up.
-        if attempts.failed.range(..place).count() >= RUNAWAYS_MAX as usize {
+        // Behind a script that is taken back, the next of its transaction would be judged by what that has written.
+        // And they are not all counted if their client has given one up.
+        if attempts.is_void || attempts.failed.range(..place).count() >= RUNAWAYS_MAX as usize {
             return Err(ReplyError::not_done(exceeded::RUNAWAYS).into());
         }
         let spent = self.runaways.spent.get();

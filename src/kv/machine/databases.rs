@@ -30,22 +30,29 @@ impl Databases {
         let (from, to) = layout.meta_range(NAME);
         rows.range(&from, &to, &mut |row, value| {
             let bucket = row.get(from.len()..).and_then(|bucket| bucket.try_into().ok());
-            match (bucket.map(u16::from_be_bytes), codec::decode(value)) {
-                (Some(bucket), Ok(counts)) => {
-                    databases.buckets.insert(Bucket(bucket), counts);
-                }
-                (None, _) => trouble = Some(DamagedRow("databases").into()),
-                (_, Err(error)) => trouble = Some(OpenError::Row { row: "databases", error }),
-            }
+            trouble = match bucket.map(u16::from_be_bytes) {
+                Some(bucket) => databases.read(Bucket(bucket), value).err(),
+                None => Some(DamagedRow("databases").into()),
+            };
             trouble.is_none()
         });
         trouble.map_or(Ok(databases), Err)
     }
 
+    fn read(&mut self, bucket: Bucket, value: &[u8]) -> Result<(), OpenError> {
+        let counts =
+            codec::decode(value).map_err(|error| OpenError::Row { row: "databases", error })?;
+        self.buckets.insert(bucket, counts);
+        Ok(())
+    }
+
     /// It is as it was when it was written last.
     pub(super) fn revert(&mut self, layout: Layout, rows: &impl Rows) -> Result<(), OpenError> {
-        if !self.dirty.is_empty() {
-            *self = Self::open(layout, rows)?;
+        for bucket in std::mem::take(&mut self.dirty) {
+            self.buckets.remove(&bucket);
+            if let Some(value) = rows.get(&layout.meta(NAME, &bucket.0.to_be_bytes())) {
+                self.read(bucket, &value)?;
+            }
         }
         Ok(())
     }

@@ -146,7 +146,8 @@ impl<R: Rows> Keeper for Reading<'_, R> {
     }
 
     fn take_back(&mut self, _has_written: bool) -> bool {
-        self.level() >= WITH_SCRIPTS_LEVEL
+        // The level of an entry is that of its version, which is the same for 34 and 35.
+        self.level() >= WITH_SCRIPTS_LEVEL || self.machine.attempts.is_some()
     }
 
     fn may_grow(&self) -> bool {

@@ -71,22 +71,33 @@ impl Scripts {
         let (from, to) = layout.meta_range(NAME);
         rows.range(&from, &to, &mut |row, value| {
             let name = row.get(from.len()..).and_then(|name| name.try_into().ok()).map(Digest);
-            match (name, codec::decode::<(u64, bool, Bytes)>(value)) {
-                (Some(name), Ok((place, was_used, text))) => {
-                    scripts.insert(name, place, was_used, text);
-                }
-                (None, _) => trouble = Some(super::DamagedRow("scripts").into()),
-                (_, Err(error)) => trouble = Some(OpenError::Row { row: "script", error }),
-            }
+            trouble = match name {
+                Some(name) => scripts.read(name, value).err(),
+                None => Some(super::DamagedRow("scripts").into()),
+            };
             trouble.is_none()
         });
         trouble.map_or(Ok(scripts), Err)
     }
 
+    fn read(&mut self, name: Digest, value: &[u8]) -> Result<(), OpenError> {
+        let (place, was_used, text) =
+            codec::decode(value).map_err(|error| OpenError::Row { row: "script", error })?;
+        self.insert(name, place, was_used, text);
+        Ok(())
+    }
+
     /// It is as it was when it was written last.
     pub(super) fn revert(&mut self, layout: Layout, rows: &impl Rows) -> Result<(), OpenError> {
-        if !self.dirty.is_empty() {
-            *self = Self::open(layout, rows)?;
+        // All go before any comes back: one may have taken the place of another.
+        for known in self.dirty.iter().filter_map(|name| self.known.remove(name)) {
+            self.row.remove(&known.place);
+            self.bytes -= known.text.len();
+        }
+        for name in std::mem::take(&mut self.dirty) {
+            if let Some(value) = rows.get(&layout.meta(NAME, &name.0)) {
+                self.read(name, &value)?;
+            }
         }
         Ok(())
     }

@@ -55,6 +55,17 @@ pub(super) struct Trees {
     /// Nodes that the present entry has added to any tree.
     pub(super) added: usize,
     dirty: bool,
+    before: Option<Before>,
+}
+
+/// What is not in the row, as it was when they became revertible.
+#[derive(Debug, Default)]
+struct Before {
+    removed: u64,
+    /// Buckets whose list was read since.
+    read: Vec<Bucket>,
+    /// Trees whose removal has gone on since, with the node where it stood; the earliest first.
+    stood: Vec<(Bucket, u64, u64)>,
 }
 
 /// All trees that are listed as gone in one epoch of a bucket, and perhaps some that were.
@@ -77,6 +88,27 @@ impl Trees {
             codec::decode(&row).map_err(|error| OpenError::Row { row: "trees", error })?;
         let last = if active(Control::TreeNamesAgain) { 0 } else { last };
         Ok(Self { last, littered, ..Self::default() })
+    }
+
+    /// Whether changes from now on may have to be [reverted](Trees::revert). The row is written.
+    pub(super) fn set_revertible(&mut self, yes: bool) {
+        self.before = yes.then(|| Before { removed: self.removed, ..Before::default() });
+    }
+
+    /// All is as it was when they became revertible, which they stay.
+    pub(super) fn revert(&mut self, layout: Layout, rows: &impl Rows) -> Result<(), OpenError> {
+        let Some(Before { removed, read, stood }) = self.before.take() else { return Ok(()) };
+        for bucket in read {
+            self.gone.remove(&bucket);
+        }
+        for (bucket, tree, from) in stood.into_iter().rev() {
+            if let Some(gone) = self.gone.get_mut(&bucket) {
+                gone.trees.insert(tree, from);
+            }
+        }
+        *self = Self { gone: std::mem::take(&mut self.gone), removed, ..Self::open(layout, rows)? };
+        self.set_revertible(true);
+        Ok(())
     }
 
     /// Writes the row if it changed.
@@ -218,9 +250,12 @@ impl Machine {
             });
             let trees = listed.into_iter().collect::<Result<_, _>>()?;
             self.trees.gone.insert(bucket, Gone { epoch, trees });
+            self.trees.before.iter_mut().for_each(|before| before.read.push(bucket));
         }
         let gone = self.trees.gone.get_mut(&bucket).expect("it is known by now");
         while let Some(first) = gone.trees.first_entry() {
+            let stood = (bucket, *first.key(), *first.get());
+            self.trees.before.iter_mut().for_each(|before| before.stood.push(stood));
             // The rows have the last word.
             if rows.get(&part(LIST, *first.key())).is_some() {
                 return Ok(Some((*first.key(), *first.get())));

@@ -40,6 +40,8 @@ const SWEPT_LEVEL: u32 = 24;
 #[derive(Debug, Default)]
 pub(super) struct Watches {
     now: u64,
+    /// What that was when the rows were written last.
+    flushed: u64,
     /// The next moment is not earlier: where a key moves, later moments are greater ones as well. 0 in entries of
     /// older clusters, in which a key that is watched for the first time counts as never changed.
     floor: u64,
@@ -64,6 +66,10 @@ fn stored(layout: Layout, place: &[u8]) -> Vec<u8> {
     layout.meta(NAME, &Layout { generation: RowGeneration(1), ..layout }.row(place))
 }
 
+fn moments(value: &[u8]) -> Result<(u64, u64), OpenError> {
+    codec::decode(value).map_err(|error| OpenError::Row { row: "watch", error })
+}
+
 impl Watches {
     pub(super) fn open(layout: Layout, rows: &impl Rows) -> Result<Self, OpenError> {
         let (mut watches, mut trouble) = (Self::default(), None);
@@ -74,12 +80,12 @@ impl Watches {
                 watches.stale.push(row.to_vec());
                 watches.dirty.insert(place.to_vec());
             }
-            match codec::decode::<(u64, u64)>(value) {
+            match moments(value) {
                 Ok((since, changed)) => {
                     let known = watches.rows.entry(place.to_vec()).or_default();
                     *known = (since.max(known.0), changed.max(known.1));
                 }
-                Err(error) => trouble = Some(OpenError::Row { row: "watch", error }),
+                Err(error) => trouble = Some(error),
             }
             trouble.is_none()
         });
@@ -94,14 +100,26 @@ impl Watches {
 
     /// It is as it was when it was written last.
     pub(super) fn revert(&mut self, layout: Layout, rows: &impl Rows) -> Result<(), OpenError> {
-        if !self.dirty.is_empty() {
-            *self = Self::open(layout, rows)?;
+        self.now = self.flushed;
+        for place in std::mem::take(&mut self.dirty) {
+            let bytes = PREFIX_BYTES + place.len();
+            if let Some((since, _)) = self.rows.swap_remove(&place) {
+                self.by_age.remove(&since);
+                self.bytes -= bytes;
+            }
+            if let Some(value) = rows.get(&stored(layout, &place)) {
+                let (since, changed) = moments(&value)?;
+                self.by_age.insert(since, place.clone());
+                self.rows.insert(place, (since, changed));
+                self.bytes += bytes;
+            }
         }
         Ok(())
     }
 
     /// Writes the rows that changed.
     pub(super) fn flush(&mut self, layout: Layout, rows: &mut impl Rows) {
+        self.flushed = self.now;
         self.stale.drain(..).for_each(|row| rows.delete(row));
         for place in std::mem::take(&mut self.dirty) {
             let name = stored(layout, &place);

@@ -79,7 +79,7 @@ pub(super) struct Redis<'a> {
     /// Units that it has taken, once it is over.
     pub(super) effort: u64,
     pub(super) has_written: bool,
-    /// The text of the last error by which a command has met [a limit](exceeded::is_one).
+    /// The text of the last error by which a command has met [a limit](exceeded).
     pub(super) limit: Option<String>,
 }
 
@@ -136,7 +136,9 @@ impl<'a> Redis<'a> {
             }
             Err(error) => (Found::named_by(words), End::Rejected, Err(error)),
         };
-        if let Some(error) = self.limit_in(&reply) {
+        if let Err(error) = &reply
+            && (self.is_limit(error) || exceeded::is_of_words(&error.text))
+        {
             self.limit = Some(error.text.clone());
         }
         let caught = reply.as_ref().err().filter(|_| catches).map(|error| error.code.as_str());
@@ -144,8 +146,8 @@ impl<'a> Redis<'a> {
         reply
     }
 
-    fn limit_in<'r>(&self, reply: &'r Result<Reply, ReplyError>) -> Option<&'r ReplyError> {
-        reply.as_ref().err().filter(|error| exceeded::is_one(&error.code, &error.text, self.level))
+    fn is_limit(&self, error: &ReplyError) -> bool {
+        exceeded::is_one(&error.code, &error.text, self.level)
     }
 
     fn admit(&mut self, words: &[Bytes]) -> Result<Found, ReplyError> {
@@ -280,7 +282,8 @@ impl<'a> Redis<'a> {
             Err(Fault::Damaged(row)) => Err(self.damaged(row)),
         };
         // Other errors may come halfway.
-        self.has_written |= command.is_write() && self.limit_in(&reply).is_none();
+        self.has_written |=
+            command.is_write() && !reply.as_ref().is_err_and(|error| self.is_limit(error));
         reply
     }
 

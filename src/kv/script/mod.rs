@@ -103,7 +103,7 @@ pub(in crate::kv) fn run(
         limits,
     };
     let speaks_resp3 = redis.speaks_resp3.clone();
-    let (mut ran_away, mut shown_parts) = (false, 0);
+    let (mut ran_away, mut is_unshown, mut shown_parts) = (false, false, 0);
     let answer = prepared.script.run(&mut redis, &run, |result| match result {
         Ok(value) => {
             let (is_resp3, tells_excess) = (speaks_resp3.get(), limits.counts_toil);
@@ -119,6 +119,7 @@ pub(in crate::kv) fn run(
                 parts: 0,
             };
             let reply = shown.of(value);
+            is_unshown = reply.is_err();
             shown_parts = if limits.bounds_results { shown.parts } else { 0 };
             reply
         }
@@ -137,7 +138,7 @@ pub(in crate::kv) fn run(
     let mut reply = answer.unwrap_or_else(Reply::from);
     // A script may catch such an error, and raise it again within words of its own.
     if let Reply::Error(error) = &mut reply
-        && (ran_away || limit.is_some_and(|limit| error.text.contains(&limit)))
+        && (ran_away || is_unshown || limit.is_some_and(|limit| error.text.contains(&limit)))
         && keeper.take_back(has_written)
     {
         error.text = error.text.replace(exceeded::STAYS, "It has changed nothing");

@@ -1,6 +1,7 @@
 //! Replies as values of Lua, and back, as Redis has it
 //! (<https://redis.io/docs/latest/develop/programmability/lua-api/>).
 
+use crate::kv::exceeded;
 use crate::kv::number;
 use crate::kv::reply::{Reply, ReplyError};
 use crate::lua::{Excess, Meter, Table, Text, Trouble, Value};
@@ -111,7 +112,7 @@ fn whole(number: f64) -> i64 {
 }
 
 fn too_long() -> ReplyError {
-    ReplyError::err("the script's reply took too long to make. What it had written stays")
+    ReplyError::err(format!("the script's reply took too long to make. {}", exceeded::STAYS))
 }
 
 /// What a client gets of the value that a script returned.

@@ -5,7 +5,7 @@ use super::moves::begin;
 use super::{Dice, Replica, START, b, bulk, error, get, line, parsed};
 use crate::ids::{Bucket, GroupId};
 use crate::kv::migration::Ranges;
-use crate::kv::{Command, EntryBuilder, EventClasses, Interest, Reply, SessionRef};
+use crate::kv::{Command, EntryBuilder, EventClasses, Interest, Reply, ScriptCommand, SessionRef};
 use crate::limits::BUCKETS;
 use crate::shard::{LEVEL_NEWEST, bucket_of};
 use crate::time::UnixMillis;
@@ -42,6 +42,8 @@ fn so_it_is_at_other_limits_but_not_at_errors_of_redis_or_of_its_own() {
         ("redis.call('set', 'elsewhere', 1)", "CROSSSLOT", false),
         ("redis.call('append', 'k', ('x'):rep(200))", "ERR", false),
         ("error('no: ' .. redis.pcall('get', 'elsewhere').err)", "ERR", false),
+        ("redis.call('sadd', 's', ('x'):rep(2^24 + 1))", "ERR", false),
+        ("local x = ('x'):rep(2^24) return {x, x, x, x, x}", "ERR", false),
         ("redis.call('lpop', 'k')", "WRONGTYPE", true),
         ("return redis.error_reply('CROSSSLOT made up')", "CROSSSLOT", true),
         ("redis.pcall('set', 'elsewhere', 1) error('its own')", "ERR", true),
@@ -53,6 +55,70 @@ fn so_it_is_at_other_limits_but_not_at_errors_of_redis_or_of_its_own() {
         let left = (replica.read(&get("k")) != Reply::Nil, !replica.machine.take_said().is_empty());
         assert_eq!(left, (stays, stays), "{last}");
     }
+}
+
+#[test]
+fn the_next_script_of_its_transaction_sees_nothing_of_it() {
+    let others = (0..BUCKETS).filter(|bucket| *bucket != bucket_of(b"elsewhere").0);
+    let commands = [
+        "redis.call('set', 'k', 'v') error('no: ' .. redis.pcall('get', 'elsewhere').err)",
+        "redis.call('set', 'j', 'v') return redis.call('get', 'k') and ('x'):rep(2^27) or 'fine'",
+    ];
+    let commands = commands.map(|text| parsed(&["EVAL", text, "0"])).to_vec();
+    let together = Command::Together { watched: Vec::new(), commands };
+    let reply = Replica::with_buckets(others).run_at(LEVEL_NEWEST, &together);
+    assert!(matches!(&reply, Reply::Array(replies) if replies[1] == bulk("fine")), "{reply:?}");
+}
+
+#[test]
+fn a_read_only_one_beside_it_is_not_said_to_have_written() {
+    let mut entry = EntryBuilder::new(UnixMillis(START)).of_level(35);
+    entry.push(&parsed(&["EVAL", "return 1", "0"]), None);
+    entry.push(&parsed(&["EVAL_RO", "return ('x'):rep(2^27)", "0"]), None);
+    let replies = Replica::new().apply(&entry.finish());
+    assert!(error(&replies[1]).contains("changed nothing"), "{replies:?}");
+}
+
+/// Many watches, scripts and buckets with keys of other databases may be stored.
+#[test]
+fn going_back_reads_no_range() {
+    let mut replica = Replica::new();
+    let calls = [["SELECT", "1"].map(b).to_vec(), ["SET", "k", "v"].map(b).to_vec()];
+    let mut entry = EntryBuilder::new(UnixMillis(START)).of_level(35);
+    entry.push(&Command::Watch { keys: vec![b("k")] }, None);
+    entry.push(&greedy(&calls), None);
+    let before = replica.rows.ranges.get();
+    let replies = replica.apply(&entry.finish());
+    assert!(error(&replies[1]).contains("changed nothing"), "{replies:?}");
+    assert_eq!(replica.rows.ranges.get(), before);
+}
+
+#[test]
+fn the_removal_of_trees_goes_on_from_where_it_stood() {
+    let mut twins = [replica(), replica()];
+    let element = "e".repeat(5_000);
+    for twin in &mut twins {
+        for (key, count) in [("{t}1", 70), ("{t}2", 3), ("{t}3", 300), ("{t}4", 70)] {
+            let push = [&["RPUSH", key][..], &vec![&element[..]; count]].concat();
+            twin.run_at(LEVEL_NEWEST, &parsed(&push));
+        }
+        (1..=4).for_each(|it| _ = twin.run_at(LEVEL_NEWEST, &line(&format!("DEL {{t}}{it}"))));
+    }
+    let calls = [["SET", "k", "v"].map(b).to_vec()];
+    let mut entries = 0;
+    while twins[1].machine.has_litter() {
+        let [with, without] = [(0, &calls[..]), (1, &[])].map(|(twin, calls)| {
+            let twin = &mut twins[twin];
+            let before = twin.rows.ranges.get();
+            twin.run_at(LEVEL_NEWEST, &greedy(calls));
+            (twin.rows.ranges.get() - before, twin.dump())
+        });
+        assert!(with.1 == without.1, "the rows behind entry {entries}");
+        assert_eq!(with.0, 2 * without.0, "the list is not read again");
+        entries += 1;
+    }
+    assert!(entries > 3, "{entries}");
+    twins[0].check_parts();
 }
 
 #[test]
@@ -73,6 +139,8 @@ fn scripts_that_their_client_has_given_up_make_no_more_attempts() {
 fn twin_commands(patterns: &[&str], dice: &mut Dice) -> [Vec<Command>; 2] {
     let mut common = drawn(patterns, dice);
     common.insert(0, Command::Watch { keys: vec![word("K", dice)] });
+    let load = ScriptCommand::Load(b(&format!("return {}", dice.below(30))));
+    common.insert(0, Command::Script(if dice.chance(20) { ScriptCommand::Flush } else { load }));
     let mut twins = [common.clone(), common];
     for _ in 0..dice.below(4) {
         let call = |_| {
