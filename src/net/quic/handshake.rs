@@ -82,7 +82,7 @@ impl Me {
             _ => None,
         };
         Hello {
-            oldest: self.oldest_for(purpose),
+            oldest: self.oldest_for(purpose).min(PROTOCOL_NEWEST),
             newest: PROTOCOL_NEWEST,
             cluster: self.cluster(),
             from: self.role,
@@ -261,6 +261,16 @@ fn check(
 ) -> Result<u16, CloseReason> {
     let refuse = |code, text: String| Err(CloseReason::new(code, text));
     let oldest = me.oldest_for(hello.purpose);
+    // It has read the table of a cluster that was upgraded without it.
+    if oldest > PROTOCOL_NEWEST {
+        return refuse(
+            CloseCode::Version,
+            format!(
+                "the cluster needs protocol {oldest}, and this program speaks {PROTOCOL_NEWEST} at most: start its \
+                 node with a newer program"
+            ),
+        );
+    }
     let Some(version) = hello.common_protocol(oldest) else {
         return refuse(
             CloseCode::Version,

@@ -107,6 +107,17 @@ async fn the_wrong_are_refused_with_a_reason_and_the_right_are_unharmed() {
 }
 
 #[tokio::test]
+async fn a_node_whose_cluster_was_upgraded_without_it_says_what_it_lacks() {
+    let pair = pair([Sink::keeping(), Sink::keeping()]).await;
+    pair.two.require_protocol(PROTOCOL_NEWEST + 1);
+    let as_peer =
+        |hello: &mut crate::net::wire::Hello| hello.purpose = crate::net::wire::Purpose::Peer;
+    let target = address(&pair.two);
+    let error = raw::hello(&pair.ca.node(1), &target, as_peer).await.unwrap_err();
+    assert!(error.contains(&format!("this program speaks {PROTOCOL_NEWEST} at most")), "{error}");
+}
+
+#[tokio::test]
 async fn rubbish_on_the_port_and_broken_frames_harm_nobody() {
     let pair = pair([Sink::keeping(), Sink::keeping()]).await;
     let target = pair.two.local_address().unwrap();
