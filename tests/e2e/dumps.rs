@@ -233,7 +233,16 @@ fn large_values_are_imported_whatever_their_shape_and_name() {
     theirs.command(&["RPUSH", &name, &"e".repeat(1_100_000)]);
     // A stream that is large by its consumers alone.
     theirs.line("XGROUP CREATE drained g 0 MKSTREAM");
-    theirs.line("XSETID drained 7-1");
+    // A count of deliveries beyond what RETRYCOUNT takes.
+    for line in [
+        "XADD drained 5-1 field value",
+        "XGROUP CREATE drained tireless 0",
+        "XCLAIM drained tireless one 0 5-1 FORCE RETRYCOUNT 9223372036854775807",
+        "XCLAIM drained tireless one 0 5-1",
+        "XSETID drained 7-1",
+    ] {
+        assert!(!theirs.line(line).is_error(), "{line}");
+    }
     for number in 0..120 {
         let consumer = format!("{number}{}", "c".repeat(10_000));
         theirs.command(&["XGROUP", "CREATECONSUMER", "drained", "g", &consumer]);
@@ -244,6 +253,7 @@ fn large_values_are_imported_whatever_their_shape_and_name() {
     let mut ours = cluster.client(1);
     assert_eq!(ours.command(&["LLEN", &name]).text(), "1");
     assert_eq!(ours.line("XINFO CONSUMERS drained g").items().len(), 120);
+    assert_eq!(ours.line("XPENDING drained tireless - + 9").items().len(), 1);
     assert!(ours.line("XADD drained 7-1 field value").is_error());
     assert_eq!(ours.line("DBSIZE").text(), "2");
 }
