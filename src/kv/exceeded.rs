@@ -1,7 +1,8 @@
 //! How the errors begin that come of limits which Redis does not have.
 //!
-//! A transaction writes nothing behind one. It knows them by these words, since a script passes on nothing else of
-//! an error. So those of [`is_one`] and [`is_of_batch`] are part of the replicated state machine, and stay as they are.
+//! A transaction writes nothing behind one, and a script that fails with one is taken back. They are known by these
+//! words, since a script passes on nothing else of an error. So those of [`is_one`], [`is_of_words`] and
+//! [`is_of_batch`] are part of the replicated state machine, and stay as they are.
 
 pub(super) const REPLY: &str = "reply too large, ask for less at a time";
 pub(super) const VALUE: &str = "value is larger than ";
@@ -37,7 +38,8 @@ pub(super) const SCRIPT_TEXT: &str = "script is larger than ";
 pub(crate) const DATABASES: &str = "the cluster has one database yet";
 pub(super) const MERGED: &str = "more than ";
 
-/// Whether Redis would have taken the words that get this error. Their transaction is discarded.
+/// Whether Redis would have taken the words that get this error. Their transaction is discarded, their script taken
+/// back.
 pub(crate) fn is_of_words(text: &str) -> bool {
     [KEY, RESERVED, COMMAND, NAME, SCRIPT_TEXT, DATABASES, MERGED]
         .iter()

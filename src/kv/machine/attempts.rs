@@ -6,7 +6,7 @@
 //! error. It counts as [ended](super::runaways), so there are three attempts at most.
 //!
 //! Must always hold: a void attempt leaves nothing but bells that have rung, and sessions that were begun, acknowledged
-//! or have expired, the same on all replicas. To go back costs as much as the entry has changed.
+//! or have expired, the same on all replicas.
 
 use super::desk::Desk;
 use super::due::Due;

@@ -90,12 +90,12 @@ impl Trees {
         Ok(Self { last, littered, ..Self::default() })
     }
 
-    /// Whether changes from now on may have to be [reverted](Trees::revert). The row is written.
+    /// Whether changes from now on may have to be [reverted](Trees::revert). The row must have been flushed.
     pub(super) fn set_revertible(&mut self, yes: bool) {
         self.before = yes.then(|| Before { removed: self.removed, ..Before::default() });
     }
 
-    /// All is as it was when they became revertible, which they stay.
+    /// All is as it was when they became revertible, which they stay. The cache may list some trees more.
     pub(super) fn revert(&mut self, layout: Layout, rows: &impl Rows) -> Result<(), OpenError> {
         let Some(Before { removed, read, stood }) = self.before.take() else { return Ok(()) };
         for bucket in read {
