@@ -115,7 +115,8 @@ fn a_group_that_is_made_later_knows_what_was_loaded() {
     let mut cluster = Cluster::start_wide(gate::little(), 1, 1);
     let text = "return redis.call('incr', KEYS[1])";
     let name = cluster.client(1).command(&["SCRIPT", "LOAD", text]).text();
-    for words in [["join", "3", "--wait"], ["leave", "1", "--wait"]] {
+    // The last id that there is.
+    for words in [["join", "4294967295", "--wait"], ["leave", "1", "--wait"]] {
         assert!(cluster.ctl(&words).status.success(), "{words:?}");
     }
     let call = format!("EVALSHA {name} 1 k");

@@ -8,7 +8,7 @@ use crate::ids::{Generation, GroupId, Index};
 use crate::kv::{self, Moment, Reply, ReplyError};
 use crate::net::message::Work;
 use crate::raft::{Membership, SnapshotMeta};
-use crate::rows::{RowGeneration, Rows, generation_prefix, meta_key, prefix_end};
+use crate::rows::{RowGeneration, Rows, generation_prefix, meta_key};
 use crate::shard::{self, ConfigMachine, ConfigQuery, Table};
 use crate::time::UnixMillis;
 use bytes::Bytes;
@@ -58,7 +58,8 @@ pub(in crate::actors) fn stored_life(
 
 /// The newest life, not before `live`, that any row of the group belongs to.
 pub(super) fn newest_rows(group: GroupId, live: RowGeneration, rows: &impl Rows) -> RowGeneration {
-    let end = prefix_end(&generation_prefix(group, RowGeneration(0))[..4]);
+    // The last group has no next one at which its rows would end. No space has this number.
+    let end = [generation_prefix(group, RowGeneration(u32::MAX)), vec![u8::MAX]].concat();
     let mut newest = live;
     while let Some(next) = newest.0.checked_add(1) {
         let mut found = None;
