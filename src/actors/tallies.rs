@@ -257,6 +257,8 @@ pub(super) fn calls_of(name: &str) -> u64 {
 
 /// Kinds of errors that are counted: scripts may make up their own.
 const ERRORS_MAX: usize = 128;
+/// One that is longer counts as `ERR`, as in Redis (`afterErrorReply`).
+const CODE_BYTES_MAX: usize = 30;
 
 static ERRORS: Mutex<BTreeMap<String, u64>> = Mutex::new(BTreeMap::new());
 
@@ -269,6 +271,7 @@ pub(super) fn refused(code: &str) {
 /// A client or a script did, so many times.
 pub(super) fn count_errors(code: &str, times: u64) {
     Counter::Errors.add_some(times);
+    let code = if code.len() <= CODE_BYTES_MAX { code } else { "ERR" };
     let mut errors = locked(&ERRORS);
     if let Some(count) = errors.get_mut(code) {
         *count += times;
@@ -280,6 +283,8 @@ pub(super) fn count_errors(code: &str, times: u64) {
 /// The lines of INFO's section `errorstats`.
 pub(super) fn error_lines(out: &mut String) {
     for (code, count) in locked(&ERRORS).iter() {
+        // As Redis does it (`getSafeInfoString`).
+        let code = code.replace(['#', ':', '\r', '\n'], "_");
         let _ = write!(out, "errorstat_{code}:count={count}\r\n");
     }
 }

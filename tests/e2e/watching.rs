@@ -81,8 +81,13 @@ fn what_clients_do_is_counted_and_shown_without_passwords() {
     assert_eq!(brief.line("RESET").text(), "RESET");
     // Counting the keys for INFO is no hit.
     says(&mut client, "INFO keyspace", "keys=1");
+    for error in ["a:b\r\nrole:slave now", &"long".repeat(20)] {
+        client.command(&["EVAL_RO", "return {err = ARGV[1]}", "0", error]);
+    }
     let info = client.line("INFO everything").text();
+    assert!(!info.contains("role:slave") && !info.contains("longlong"), "{info}");
     let counts = [
+        "errorstat_a_b__role_slave:count=1",
         "keyspace_hits:2",
         "keyspace_misses:1",
         "cmdstat_mget:calls=1,",
