@@ -20,6 +20,8 @@ use std::sync::{Arc, Mutex, MutexGuard, Weak};
 /// What a noted key takes besides its name, and each of its readers, bytes.
 const KEY_BYTES: usize = 192;
 const READER_BYTES: usize = 16;
+/// Besides twice as many as there are clients, a key keeps so many readers who track no more.
+const GONE_READERS_MAX: usize = 8;
 /// Writes of one client that are not to come back to it, at a time.
 const OWN_WRITES_MAX: usize = 1024;
 /// When any key may have changed, so many bytes of names are told to all clients together, with so many in a message.
@@ -112,6 +114,12 @@ impl Table {
         let readers = self.readers.entry(Bytes::copy_from_slice(key)).or_default();
         if readers.is_empty() {
             self.key_bytes += KEY_BYTES + key.len();
+        }
+        // One that is seldom written would keep all who have ever read it, and go through them when it is.
+        if readers.len() > 2 * self.clients.len() + GONE_READERS_MAX {
+            self.items -= readers.len();
+            readers.retain(|id| self.clients.contains_key(id));
+            self.items += readers.len();
         }
         let is_new = readers.insert(id);
         self.items += usize::from(is_new);
@@ -208,7 +216,7 @@ impl Trackers {
         self.is_any.store(true, SeqCst);
     }
 
-    /// It tracks no more. Its keys go when they change, or with the last client.
+    /// It tracks no more. Its keys forget it when they change or have many such readers, or with the last client.
     pub(crate) fn end(&self, id: u64) {
         let mut table = self.table();
         table.remove(id);
@@ -435,6 +443,20 @@ mod tests {
         trackers.reads(1, long.iter());
         trackers.all_changed();
         assert_eq!(told(), 1 + NAMED_BYTES_MAX / 1024 / NAMES_MAX);
+    }
+
+    #[test]
+    fn readers_who_have_gone_do_not_pile_up_beside_one_who_stays() {
+        let (trackers, told) = reader();
+        for id in 2..1_000 {
+            let (ear, limits, own) = (Ear::new(id), None, BTreeMap::new());
+            trackers.begin(id, Tracker { ear, redirect: None, prefixes: Vec::new(), limits, own });
+            trackers.reads(id, KEYS.iter());
+            trackers.end(id);
+        }
+        assert!(trackers.counts()[2] < 20, "{:?}", trackers.counts());
+        trackers.changed(GroupId(1), Index(1), &KEYS);
+        assert_eq!((told(), trackers.counts()), (1, [1, 0, 0, 0]));
     }
 
     #[test]
