@@ -24,6 +24,9 @@ use crate::ids::{BootId, Incarnation, NodeId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+/// Each takes 80 bytes at most.
+const HELLO_DISKS_MAX: usize = 16;
+
 /// A place in a node's log. Whatever comes later in the life of the disk has a greater one.
 #[derive(
     Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
@@ -158,6 +161,15 @@ impl Ages {
         let others = self.others.0.iter().filter(|((node, _), _)| concerns(*node));
         let others = others.map(|(disk, age)| (*disk, *age));
         Memory(others.chain([(self.own, self.age)]).collect())
+    }
+
+    /// The same of one peer, as far as a hello has room: of the disk that `counts`, and of those that have come
+    /// furthest. A node that keeps starting on an empty disk leaves a new one each time.
+    #[must_use]
+    pub fn told_in_hello(&self, peer: NodeId, counts: Option<Incarnation>) -> Memory {
+        let mut disks = Vec::from_iter(self.told_of(|node| node == peer).0);
+        disks.sort_by_key(|(disk, age)| (*disk == self.own || Some(disk.1) == counts, age.reach));
+        Memory(disks.into_iter().rev().take(HELLO_DISKS_MAX).collect())
     }
 
     /// Takes over what another node says, where that is later than what is known here. `Some`: this
@@ -314,6 +326,20 @@ mod tests {
         }
         let [mut one, mut two] = restored;
         assert_eq!((one.hear(&two.told()), two.hear(&one.told())), (None, None));
+    }
+
+    #[test]
+    fn a_hello_tells_of_few_disks_and_always_of_the_one_that_counts() {
+        let first = process(3, 1, reach(2, 40));
+        let mut witness = witness(&first);
+        for disk in 100..400 {
+            let own = (NodeId(3), Incarnation(disk));
+            witness.hear(&Ages::new(own, Boots::default(), reach(9, 9), Memory::default()).told());
+        }
+        let hello = witness.told_in_hello(NodeId(3), Some(DISK));
+        assert_eq!(hello.0.len(), HELLO_DISKS_MAX);
+        assert_eq!(hello.of(NodeId(9), DISK), Some(&witness.age));
+        assert!(next(3, first.past(), 2, reach(2, 40)).hear(&hello).is_some(), "an old copy");
     }
 
     #[test]

@@ -343,7 +343,9 @@ impl Inbound for NodeInbound {
     }
 
     fn ages(&self, peer: NodeId) -> Memory {
-        self.shared.ages().told_of(|node| node == peer)
+        let routing = self.shared.routing();
+        let counts = routing.and_then(|it| Some(it.table().nodes.get(&peer)?.incarnation));
+        self.shared.ages().told_in_hello(peer, counts)
     }
 
     fn connected(&self, peer: NodeId, hello: &Hello, _: u16) {
