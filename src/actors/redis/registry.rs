@@ -28,6 +28,10 @@ use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, MutexGuard, Once};
 use std::time::Duration;
 
+/// So many ids of clients in a row are one node's, of so many nodes.
+const IDS_EACH: u64 = 10_000_000_000;
+const ID_NODES: u64 = 100_000;
+
 /// See the module's first lines.
 #[derive(Debug)]
 pub(crate) struct Registry {
@@ -158,10 +162,9 @@ impl Registry {
     }
 
     /// Gives its clients ids that those of other nodes do not have: behind a balancer CLIENT KILL, UNBLOCK and TRACKING
-    /// REDIRECT would else meet a stranger. They stay below 2^53, which JavaScript can tell apart.
+    /// REDIRECT would else meet a stranger. The first 9 × 10^10 stay below 2^53, which JavaScript can tell apart.
     pub(crate) fn of_node(self, node: crate::ids::NodeId) -> Self {
-        const IDS_EACH: u64 = 10_000_000_000;
-        let first = u64::from(node.0.saturating_sub(1) % 100_000) * IDS_EACH;
+        let first = u64::from(node.0.saturating_sub(1)) % ID_NODES * IDS_EACH;
         Self { last_id: AtomicU64::new(first), ..self }
     }
 
@@ -183,6 +186,9 @@ impl Registry {
             return None;
         }
         let id = self.last_id.fetch_add(1, Relaxed) + 1;
+        if id.is_multiple_of(IDS_EACH) {
+            self.last_id.fetch_add((ID_NODES - 1) * IDS_EACH, Relaxed);
+        }
         let entry = Arc::new(Entry::new(id, client_and_local));
         connections.all.insert(id, entry.clone());
         connections.strangers.insert(id);
@@ -291,6 +297,14 @@ impl Registry {
 mod tests {
     use super::super::entry::any_ends;
     use super::*;
+
+    #[test]
+    fn a_node_that_has_used_up_its_ids_goes_on_behind_those_of_all_others() {
+        let registry = Registry::new(3, &Budgets::default()).of_node(crate::ids::NodeId(2));
+        registry.last_id.fetch_add(IDS_EACH - 1, Relaxed);
+        let ids = [(); 2].map(|()| registry.open(any_ends(), Duration::ZERO).unwrap().id);
+        assert_eq!(ids, [20_000_000_000, 1_000_010_000_000_001]);
+    }
 
     #[test]
     fn strangers_make_room_and_clients_do_not() {
