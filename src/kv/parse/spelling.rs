@@ -3,9 +3,10 @@
 
 use super::arguments::{Answer, is};
 use super::parsed::{Parsed, Resolved};
+use super::parts::COMMAND_BYTES_MAX;
 use super::resolve::parse;
-use crate::kv::ReplyError;
 use crate::kv::spec::{Spec, flag};
+use crate::kv::{ReplyError, exceeded};
 use bytes::Bytes;
 
 /// As [`parse`], for what a client sends itself.
@@ -18,6 +19,12 @@ pub fn parse_at_port(found: Resolved, words: &[Bytes]) -> Answer<Parsed> {
         "sort" => Some(with_last_store(words)),
         "getkeys" | "getkeysandflags" if words.get(2).is_some_and(|name| is(name, "SORT")) => {
             Some([&words[..2], &with_last_store(&words[2..])].concat())
+        }
+        // Other nodes could not be asked. Each word has its length before it.
+        "publish" | "spublish" | "numsub" | "shardnumsub"
+            if words.iter().map(|word| word.len() + 4).sum::<usize>() > COMMAND_BYTES_MAX =>
+        {
+            return Err(ReplyError::err(format!("{}{COMMAND_BYTES_MAX} bytes", exceeded::COMMAND)));
         }
         _ if spec.is(flag::BLOCKING) && spec.group != "stream" => {
             with_decimal_timeout(spec, words)?
@@ -82,4 +89,22 @@ fn with_decimal_timeout(spec: &Spec, words: &[Bytes]) -> Answer<Option<Vec<Bytes
     let mut words = words.to_vec();
     words[place] = seconds.to_string().into();
     Ok(Some(words))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kv::parse::resolve;
+
+    #[test]
+    fn what_no_frame_can_bring_to_other_nodes_is_refused() {
+        let half = Bytes::from(vec![0; COMMAND_BYTES_MAX / 2]);
+        for name in ["PUBLISH", "SPUBLISH", "PUBSUB NUMSUB", "PUBSUB SHARDNUMSUB"] {
+            for (last, fits) in [(half.clone(), false), (half.slice(100..), true)] {
+                let words = name.split(' ').map(Bytes::from).chain([half.clone(), last]);
+                let words = Vec::from_iter(words);
+                assert_eq!(parse_at_port(resolve(&words).unwrap(), &words).is_ok(), fits, "{name}");
+            }
+        }
+    }
 }
