@@ -2,9 +2,11 @@
 //!
 //! Must hold: a file is replaced only if it is a socket at which nobody listens.
 
+use nix::libc;
 use socket2::{Domain, SockAddr, SockRef, Socket, TcpKeepalive, Type};
 use std::fs::{self, Permissions};
 use std::net::SocketAddr;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -180,6 +182,38 @@ impl Loose {
             Either::Left(tcp) => TcpStream::from_std(tcp).map(Either::Left),
             Either::Right(unix) => UnixStream::from_std(unix).map(Either::Right),
         }
+    }
+}
+
+/// What the kernel has seen of a connection before it was accepted.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Past {
+    /// How long ago it began, milliseconds.
+    pub(crate) age: u64,
+    /// How long it has lasted, if its client has closed already.
+    pub(crate) length: Option<u64>,
+}
+
+impl Past {
+    /// Of one to which nothing was written yet. Linux counts the time since it has last sent data from the end of the
+    /// handshake (`tcp_create_openreq_child`), and a client's FIN is its last ACK. `None` where that tells nothing:
+    /// a handshake that was repeated may have ended long after it did for the client.
+    #[expect(unsafe_code, reason = "no safe wrapper has TCP_INFO")]
+    pub(crate) fn of(stream: &Stream) -> Option<Self> {
+        const CLOSE_WAIT: u8 = 8;
+        let Either::Left(tcp) = stream else { return None };
+        let mut length = size_of::<libc::tcp_info>() as libc::socklen_t;
+        // SAFETY: the struct is plain numbers, and the call writes no more than `length` bytes to it.
+        let info = unsafe {
+            let mut info: libc::tcp_info = std::mem::zeroed();
+            let (socket, place) = (tcp.as_raw_fd(), (&raw mut info).cast());
+            let done =
+                libc::getsockopt(socket, libc::IPPROTO_TCP, libc::TCP_INFO, place, &raw mut length);
+            (done == 0 && info.tcpi_total_retrans == 0).then_some(info)?
+        };
+        let age = u64::from(info.tcpi_last_data_sent);
+        let length = age.saturating_sub(info.tcpi_last_ack_recv.into());
+        Some(Self { age, length: (info.tcpi_state == CLOSE_WAIT).then_some(length) })
     }
 }
 

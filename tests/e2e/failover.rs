@@ -119,7 +119,16 @@ fn a_node_that_wakes_does_not_overwrite_what_its_clients_have_done_elsewhere() {
     ["MULTI", "DEL state"].into_iter().for_each(|line| _ = queued.line(line));
     process::signal(cluster.process(frozen), Signal::SIGSTOP);
     let mut new = cluster.client(frozen);
-    // They keep the other side open only to learn what becomes of it.
+    // As `nc` does it: nobody's time is out so soon.
+    let mut hasty = None;
+    eventually("one is quick enough", || {
+        let (began, mut client) = (Instant::now(), cluster.client(frozen));
+        client.send_last(b"SET hasty 1\r\n").expect("its socket takes it");
+        hasty = Some(client);
+        began.elapsed() < Duration::from_millis(5)
+    });
+    thread::sleep(Duration::from_millis(100));
+    // Theirs is. They keep the other side open only to learn what becomes of it.
     for (client, last) in
         [(&mut old, "SET state old"), (&mut new, "DEL state"), (&mut queued, "EXEC")]
     {
@@ -137,6 +146,7 @@ fn a_node_that_wakes_does_not_overwrite_what_its_clients_have_done_elsewhere() {
         assert!(reply.ends_with("(not done)"), "{reply}");
     }
     assert_eq!(next(&mut patient), ":1");
+    assert_eq!(next(&mut hasty.expect("there was one")), "+OK");
     says(&mut elsewhere, "GET state", "done");
     eventually("it serves those again who close their side at once", || {
         let mut client = cluster.client(frozen);

@@ -34,6 +34,7 @@ use crate::kv::parse::Resolved;
 use crate::kv::spec::{Name, flag};
 use crate::kv::{ReplyError, Words};
 use crate::net::resp::{Decoder, ProtocolError, Request, RespVersion};
+use crate::net::socket::Past;
 use bytes::{Bytes, BytesMut};
 use listening::Listening;
 use std::sync::Arc;
@@ -209,12 +210,12 @@ pub(super) struct Connection {
 }
 
 impl Connection {
-    pub(super) fn new(caller: Caller) -> Self {
+    pub(super) fn new(caller: Caller, past: Option<Past>) -> Self {
         let shared = caller.router.shared();
         let value_size = ValueSize::unknown(caller.router.value_bytes_max());
         let listening = Listening::new(shared.clone(), caller.entry.clone());
         let answers = Held::new(caller.port.registry.answers.clone());
-        let lateness = Lateness::new(shared.mono());
+        let lateness = Lateness::new(shared.mono(), past);
         Self {
             caller,
             shared,

@@ -13,7 +13,7 @@ use super::rota::Rota;
 use crate::actors::router::{Addresses, Router};
 use crate::actors::tallies::Counter;
 use crate::net::resp::RespVersion;
-use crate::net::socket::{End, Listener, Loose, Stream, turn_away};
+use crate::net::socket::{End, Listener, Loose, Past, Stream, turn_away};
 use crate::net::tls::RedisAcceptor;
 use crate::net::turnstile;
 use std::future::Future;
@@ -161,8 +161,8 @@ fn converse(stream: Stream, open: Open, router: &Router) {
         let login =
             Login::new(router.shared().policies.current(), context.settings.password.clone());
         let (port, entry, version) = (context.clone(), open.entry.clone(), RespVersion::Resp2);
-        let mut connection =
-            Connection::new(Caller { port, router, entry, login, database: 0, version });
+        let caller = Caller { port, router, entry, login, database: 0, version };
+        let mut connection = Connection::new(caller, Past::of(&stream));
         let ended = match tls(context, &open.entry.local) {
             None => run(&mut connection, stream).await,
             Some(tls) => match in_time(HANDSHAKE_TIMEOUT, &open.entry, tls.accept(stream)).await {
