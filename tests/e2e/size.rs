@@ -59,6 +59,20 @@ fn a_larger_value_is_refused_at_its_header() {
 }
 
 #[test]
+fn the_patterns_of_scans_count_in_a_transaction() {
+    let cluster = Cluster::start_plain(gate::little());
+    let (mut client, pattern) = (cluster.client(1), "x".repeat(LIMIT));
+    for option in ["MATCH", "TYPE"] {
+        says(&mut client, "MULTI", "+OK");
+        says(&mut client, "SET k v", "+QUEUED");
+        let mut replies = (0..9).map(|_| client.command(&["SCAN", "0", option, &pattern]));
+        let refusal = replies.find(Reply::is_error).expect("no entry could hold them");
+        assert!(refusal.text().contains("too large"), "{refusal}");
+        says(&mut client, "EXEC", "EXECABORT");
+    }
+}
+
+#[test]
 fn the_limit_is_raised_while_the_cluster_runs() {
     const MOST: usize = 8 * LIMIT;
     // Three nodes take seconds of processor time for such a value, and a request has ten.

@@ -8,12 +8,15 @@ mod reads;
 use super::driver::Driver;
 use super::event::{Applied, ApplyItem, Effects, Event, Fullness, Leaver, Now, Proposed, ReplyTo};
 use super::payload::PayloadKind;
-use crate::ids::{Generation, GroupId, Incarnation, Index, NodeId};
+use crate::codec::{decode, encode};
+use crate::ids::{Bucket, Generation, GroupId, Incarnation, Index, NodeId};
+use crate::kv::functions::FunctionCommand;
 use crate::kv::migration::{Handoff, MoveId, MoveRecord};
 use crate::kv::{Command, Condition, Expiry, NO_ROOM_LEVEL, ScriptCommand};
 use crate::limits;
 use crate::net::message::{Answer, Ask, Outcome, Refusal, Unit, UnitId, Work};
 use crate::raft::{self, Membership, Message, MessageBody, Raft, Restored, Role, SnapshotMeta};
+use crate::shard::SETTINGS_LEVEL;
 use crate::store::wal::LogOp;
 use crate::time::{MonoMillis, UnixMillis};
 use bytes::Bytes;
@@ -202,6 +205,18 @@ fn a_unit_that_fits_no_entry_is_refused() {
     let before = bench.applied;
     bench.send(2, set(limits::VALUE_BYTES_MAX));
     assert_eq!((bench.outcomes.len(), bench.applied), (1, before.next()));
+}
+
+#[test]
+fn so_is_one_that_is_larger_than_it_seems() {
+    // One function with one long flag, which no library can register.
+    let flag = "f".repeat(limits::ENTRY_BYTES_MAX);
+    let libraries = (1_u64, vec![("l", ("", vec![("f", ("f", None::<&str>, vec![flag]))]))]);
+    let adopt = FunctionCommand::Adopt(Bucket(0), decode(&encode(&libraries)).unwrap());
+    let mut bench = Bench::new();
+    bench.driver.set_level(SETTINGS_LEVEL);
+    bench.send(1, adopt.into());
+    assert_eq!(bench.outcomes, [(1, Outcome::NotDone(Refusal::TooLarge))]);
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! What is known of a command before it is carried out: whether it writes or adds, and how large it is.
 
-use super::{Command, GetExpiry};
+use super::{Command, GetExpiry, ScanPage};
 use crate::kv::eval::ScriptCommand;
 use crate::kv::functions::FunctionCommand;
 use crate::kv::spec::flag;
@@ -150,7 +150,10 @@ impl Command {
             Self::MSet { pairs } | Self::MSetNx { pairs } => {
                 pairs.iter().map(|(key, value)| key.len() + value.len() + 16).sum()
             }
-            Self::Scan(page) => page.pattern.as_ref().map_or(0, Bytes::len),
+            Self::Scan(ScanPage { pattern, kind, .. })
+            | Self::Whole { what: ClusterWide::Scan { pattern, kind, .. }, .. } => {
+                16 + pattern.iter().chain(kind).map(Bytes::len).sum::<usize>()
+            }
             Self::Words(words) | Self::Within { words, .. } => words.bytes(),
             Self::Publish(news) => news.bytes(),
             Self::Eval(eval) => eval.bytes(),

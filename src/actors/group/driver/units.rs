@@ -182,7 +182,15 @@ impl Driver {
                 payload.push(&unit.work);
                 routes.push(Route { to, unit: unit.id, replies: unit.work.replies() });
             }
-            match self.raft.propose(payload.finish()) {
+            let payload = payload.finish();
+            // Units are admitted by an estimate. The log stops its node at such an entry, and the next leader's too.
+            if payload.len() > limits::ENTRY_BYTES_MAX {
+                // Whose fault it is shows only when a unit is alone.
+                let refusal = if routes.len() == 1 { Refusal::TooLarge } else { Refusal::Busy };
+                refuse_all(&routes, refusal, out);
+                return self.refuse_queued(Refusal::Busy, out);
+            }
+            match self.raft.propose(payload) {
                 Ok((index, term)) => {
                     self.proposals.push(index, term, routes);
                     self.stamped_at = Some(now.mono);
@@ -193,10 +201,7 @@ impl Driver {
                         ProposeError::NotLeader { leader } => Refusal::NotLeader(leader),
                         _ => Refusal::Busy,
                     };
-                    out.answers.extend(routes.iter().map(|route| {
-                        let outcome = Outcome::NotDone(refusal);
-                        (route.to, Answer { unit: route.unit, outcome })
-                    }));
+                    refuse_all(&routes, refusal, out);
                     // The rest would not fare better, and must not overtake.
                     self.refuse_queued(refusal, out);
                 }
@@ -302,4 +307,9 @@ fn piles_up(work: &Work) -> bool {
 
 fn refuse(to: ReplyTo, unit: &Unit, refusal: Refusal, out: &mut Effects) {
     out.answers.push((to, Answer { unit: unit.id, outcome: Outcome::NotDone(refusal) }));
+}
+
+fn refuse_all(routes: &[Route], refusal: Refusal, out: &mut Effects) {
+    let answer = |unit| Answer { unit, outcome: Outcome::NotDone(refusal) };
+    out.answers.extend(routes.iter().map(|route| (route.to, answer(route.unit))));
 }
