@@ -1,7 +1,13 @@
 //! Bytes in, values out: postcard with the two things it leaves to its caller, namely that nothing
 //! may follow the value and that the input's length was capped before (see `limits`).
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, de};
+use std::cell::Cell;
+
+/// How deep a value may hold others of its kind. Ours go four deep; a thread's stack ends at some 1,500.
+pub const NESTED_MAX: u32 = 64;
+
+thread_local!(static DEPTH_LEFT: Cell<u32> = const { Cell::new(NESTED_MAX) });
 
 /// Why bytes could not be read as a value.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -56,6 +62,28 @@ pub fn encode<T: Serialize + ?Sized>(value: &T) -> Vec<u8> {
 pub fn decode<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, DecodeError> {
     let (value, rest) = postcard::take_from_bytes(bytes).map_err(DecodeError::Malformed)?;
     if rest.is_empty() { Ok(value) } else { Err(DecodeError::Trailing(rest.len())) }
+}
+
+/// Reads a field by which a type holds itself (`deserialize_with`): postcard has no bound for that.
+///
+/// # Errors
+/// When it lies deeper than [`NESTED_MAX`], or cannot be read.
+pub fn nested<'de, D: Deserializer<'de>, T: Deserialize<'de>>(from: D) -> Result<T, D::Error> {
+    let left =
+        DEPTH_LEFT.get().checked_sub(1).ok_or_else(|| de::Error::custom("nested too deeply"))?;
+    with_depth(left, || T::deserialize(from))
+}
+
+/// Reads without that bound: an earlier program may have logged what lies deeper.
+pub(crate) fn decode_logged<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T, DecodeError> {
+    with_depth(u32::MAX, || decode(bytes))
+}
+
+fn with_depth<T>(left: u32, read: impl FnOnce() -> T) -> T {
+    let before = DEPTH_LEFT.replace(left);
+    let value = read();
+    DEPTH_LEFT.set(before);
+    value
 }
 
 #[cfg(test)]

@@ -16,6 +16,7 @@ use super::functions::FunctionCommand;
 use super::pubsub::News;
 use super::whole::ClusterWide;
 use super::words::Words;
+use crate::codec;
 use crate::ids::{Bucket, NodeId};
 use bytes::Bytes;
 pub use options::{
@@ -161,6 +162,7 @@ pub enum Command {
     /// has changed since the moment beside it.
     Together {
         watched: Vec<(Bytes, u64)>,
+        #[serde(deserialize_with = "codec::nested")]
         commands: Vec<Command>,
     },
     /// WATCH: answers that moment.
@@ -224,10 +226,11 @@ pub enum Command {
     /// A command of a user, of which only the group can tell what it touches. From feature level 7 on.
     Limited {
         rights: Box<Rights>,
+        #[serde(deserialize_with = "codec::nested")]
         command: Box<Command>,
     },
     /// A script, answered with its [`super::Trace`]. From feature level 8 on.
-    Traced(Box<Command>),
+    Traced(#[serde(deserialize_with = "codec::nested")] Box<Command>),
     /// Answered with the buckets that the group serves, a list of [`crate::shard::BucketRange`], and how many keys
     /// each database has in them. From feature level 17 on.
     ServedSizes,
@@ -236,6 +239,7 @@ pub enum Command {
     /// A script or a function that names channels to which somebody listens. From feature level 31 on.
     Heard {
         audience: Audience,
+        #[serde(deserialize_with = "codec::nested")]
         command: Box<Command>,
     },
     /// Does nothing. A transaction that begins with it belongs to this bucket, as if it had a key there. From feature
@@ -315,7 +319,7 @@ impl From<FunctionCommand> for Command {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::codec::{decode, encode};
+    use crate::codec::{NESTED_MAX, decode, encode};
 
     #[test]
     fn the_bytes_of_a_command_never_change() {
@@ -337,6 +341,27 @@ mod tests {
         float.renew(2);
         assert_eq!(encode(&float), [30, 1, b'k', 0]);
         assert_eq!(decode::<Command>(&encode(&set)), Ok(set));
+    }
+
+    #[test]
+    fn one_that_is_nested_too_deeply_cannot_be_read() {
+        let inner = encode(&Command::DbSize);
+        for outer in [
+            Command::Traced(Box::new(Command::DbSize)),
+            Command::Together { watched: Vec::new(), commands: vec![Command::DbSize] },
+            Command::Heard { audience: decode(&[0]).unwrap(), command: Box::new(Command::DbSize) },
+            Command::Limited {
+                rights: decode(&[0; 6]).unwrap(),
+                command: Box::new(Command::DbSize),
+            },
+        ] {
+            let outer = encode(&outer);
+            let read = |depth: u32| {
+                let heads = outer.strip_suffix(&inner[..]).unwrap().repeat(depth as usize);
+                decode::<Command>(&[heads, inner.clone()].concat()).is_ok()
+            };
+            assert_eq!([200_000, NESTED_MAX + 1, NESTED_MAX].map(read), [false, false, true]);
+        }
     }
 
     #[test]

@@ -273,7 +273,7 @@ impl<'a> EntryReader<'a> {
         let length = u32::from_le_bytes(*length) as usize;
         let (bytes, rest) = rest.split_at_checked(length).ok_or(PayloadError::Short)?;
         self.rest = rest;
-        Ok(codec::decode(bytes)?)
+        Ok(codec::decode_logged(bytes)?)
     }
 
     fn record(&mut self, kind: u8) -> Result<Record, PayloadError> {
@@ -355,6 +355,17 @@ mod tests {
         let reader = EntryReader::new(&payload).unwrap();
         assert_eq!(reader.time(), UnixMillis(77));
         assert_eq!(reader.collect::<Result<Vec<_>, _>>().unwrap(), records);
+    }
+
+    #[test]
+    fn a_command_is_read_that_no_node_would_take_any_more() {
+        let wrap = |inner, _| Command::Traced(Box::new(inner));
+        let deep = (0..=codec::NESTED_MAX).fold(Command::DbSize, wrap);
+        let mut builder = EntryBuilder::new(UnixMillis(77));
+        builder.push(&deep, None);
+        let read = EntryReader::new(&builder.finish()).unwrap().next();
+        assert!(codec::decode::<Command>(&codec::encode(&deep)).is_err());
+        assert_eq!(read.unwrap().unwrap(), Record::Command(deep, None));
     }
 
     #[test]

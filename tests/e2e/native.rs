@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use eraft::client::{Client, ClientError, ClientOptions};
+use eraft::database::stored;
 use eraft::kv::{Command, Reply, Words};
 use eraft::net::tls::{Identity, Role};
 use tokio::task::JoinSet;
@@ -60,6 +61,20 @@ async fn large_values_are_written_side_by_side_and_read_together() {
     }
     let other = connect(&cluster, 2, Duration::from_secs(10)).await;
     assert_eq!(other.put(keys[0].clone(), "small").await, Ok(()));
+}
+
+#[tokio::test]
+async fn what_would_stop_every_replica_is_refused() {
+    let cluster = Cluster::start_plain(gate::little());
+    let client = connect(&cluster, 1, Duration::from_secs(10)).await;
+    let add = |key| Command::IncrBy { key, by: 1 };
+    let wrap = |inner, _| Command::Together { watched: Vec::new(), commands: vec![inner] };
+    assert!(client.execute((0..100).fold(add("k".into()), wrap)).await.is_err());
+    let once = stored(2, &"k".into());
+    let twice = client.execute(add(stored(1, &once))).await;
+    assert!(matches!(twice, Err(ClientError::Rejected(it)) if it.text.contains("reserved")));
+    assert_eq!(client.execute(add(once)).await, Ok(Reply::Integer(1)));
+    assert_eq!(client.execute(add("k".into())).await, Ok(Reply::Integer(1)));
 }
 
 #[tokio::test]

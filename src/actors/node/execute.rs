@@ -64,6 +64,10 @@ async fn answer(router: &Router, asks: Vec<Ask>, recall: &Recall) -> AdminRespon
             outcomes[place] = Outcome::Done(vec![ReplyError::err(text).into()]);
             continue;
         }
+        if let Err(error) = ask.command.check_marks() {
+            outcomes[place] = Outcome::Done(vec![error.into()]);
+            continue;
+        }
         // Without the system's chance there would be no connection.
         ask.command.draw(&mut || getrandom::u64().unwrap_or_default());
         let group = router.group_of(bucket).filter(|_| !ask.command.is_write());

@@ -1,9 +1,10 @@
 //! The keys of a command, and so the buckets that it needs.
 
 use super::Command;
-use crate::database::{shown, stored};
+use crate::database::{shown, split, stored};
 use crate::ids::Bucket;
 use crate::kv::eval::ScriptCommand;
+use crate::kv::{ReplyError, exceeded};
 use crate::shard::bucket_of;
 use bytes::Bytes;
 use std::collections::BTreeSet;
@@ -141,6 +142,13 @@ impl Command {
         let mut keys = Vec::new();
         self.each_key(|key| keys.push(key.clone()));
         keys
+    }
+
+    /// For those that have not come through the parser. A key may have its database's mark, but no second one: SWAPDB
+    /// would take the first off, and bring its first row into another bucket than the rest.
+    pub(crate) fn check_marks(&self) -> Result<(), ReplyError> {
+        let is_reserved = self.any_key(&mut |key| split(split(key).1).0 > 0);
+        if is_reserved { Err(ReplyError::err(exceeded::RESERVED)) } else { Ok(()) }
     }
 
     /// Shows those one by one.
