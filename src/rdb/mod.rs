@@ -25,7 +25,7 @@ pub use output::DumpOutput;
 pub use pairs::Pairs;
 pub use payload::{Seal, as_file, libraries, opened, sealed};
 pub use reader::{has_expiring_fields, read_value};
-pub use source::Source;
+pub use source::{OldPacks, Source};
 pub use streams::NodeSizes;
 pub use translation::translated;
 pub use writer::{Writer, byte_of, version_of};

@@ -1,6 +1,6 @@
 //! Small collections that stand in one text: how Redis keeps them in memory.
 
-use super::source::{array, byte};
+use super::source::{array, byte, text};
 use super::{RdbError, Source};
 use bytes::Bytes;
 
@@ -26,13 +26,17 @@ pub(super) struct Packed {
     width: u32,
     /// The next one is a value of a [`Form::ZipMap`], which has padding.
     is_value: bool,
+    /// See [`Source::has_only_old_packs`].
+    is_old: bool,
 }
 
 /// The byte after the last element.
 const END: u8 = 0xff;
 
 impl Packed {
-    pub(super) fn new(form: Form, mut rest: Bytes) -> Result<Self, RdbError> {
+    /// The one in the next text.
+    pub(super) fn read(form: Form, source: &mut dyn Source) -> Result<Self, RdbError> {
+        let mut rest = text(source)?;
         let whole = rest.len();
         let length = |bytes: [u8; 4]| usize::try_from(u32::from_le_bytes(bytes));
         let mut width = 0;
@@ -61,7 +65,7 @@ impl Packed {
         if !is_whole {
             return Err(RdbError::Damaged("the length of a packed collection is wrong"));
         }
-        Ok(Self { form, rest, width, is_value: false })
+        Ok(Self { form, rest, width, is_value: false, is_old: source.has_only_old_packs() })
     }
 
     /// The next element; `None` after the last one.
@@ -76,7 +80,7 @@ impl Packed {
             return if is_last { Ok(None) } else { Err(damaged) };
         }
         match self.form {
-            Form::ListPack => of_list_pack(&mut self.rest),
+            Form::ListPack => of_list_pack(&mut self.rest, self.is_old),
             Form::ZipList => of_zip_list(&mut self.rest),
             Form::ZipMap | Form::IntSet => {
                 let length = zip_map_length(&mut self.rest)?;
@@ -116,7 +120,7 @@ fn signed(number: i64, bits: u32) -> i64 {
     number << unused >> unused
 }
 
-fn of_list_pack(rest: &mut Bytes) -> Result<Bytes, RdbError> {
+fn of_list_pack(rest: &mut Bytes, is_old: bool) -> Result<Bytes, RdbError> {
     let before = rest.len();
     let first = byte(rest)?;
     let low = u64::from(first);
@@ -141,8 +145,12 @@ fn of_list_pack(rest: &mut Bytes) -> Result<Bytes, RdbError> {
         0xf4 => integer(rest, 8)?,
         _ => return Err(RdbError::Damaged("an element of a list pack is of no known kind")),
     };
-    // Behind it stands its length, for those who come from the other end.
-    rest.take(back_length(before - rest.len()))?;
+    // Behind it stands its length, for those who come from the other end. Of the three that just fill their bytes it
+    // has a 0 in front, which Redis leaves out from 8.8 on and Valkey from 9.1 on (`lpEncodeBacklen`).
+    let length = before - rest.len();
+    let is_short =
+        !is_old && matches!(length, 16_383 | 2_097_151 | 268_435_455) && rest.first() != Some(&0);
+    rest.take(back_length(length) - u64::from(is_short))?;
     Ok(element)
 }
 

@@ -91,17 +91,17 @@ pub fn read_value<E: From<RdbError>>(
                 })?;
             }
         }
-        Layout::Packed(form) => unpack(kind, Packed::new(form, text(source)?)?, take)?,
+        Layout::Packed(form) => unpack(kind, Packed::read(form, source)?, take)?,
         Layout::ZipLists => {
             for _ in 0..number(source)? {
-                unpack(kind, Packed::new(Form::ZipList, text(source)?)?, take)?;
+                unpack(kind, Packed::read(Form::ZipList, source)?, take)?;
             }
         }
         Layout::Nodes => {
             for _ in 0..number(source)? {
                 match number(source)? {
                     1 => take(Part::Element(text(source)?))?,
-                    2 => unpack(kind, Packed::new(Form::ListPack, text(source)?)?, take)?,
+                    2 => unpack(kind, Packed::read(Form::ListPack, source)?, take)?,
                     _ => return Err(RdbError::Damaged("a list has a node of no known kind").into()),
                 }
             }
@@ -138,7 +138,7 @@ fn read_expiring<E: From<RdbError>>(
         Some(_) => Err(RdbError::Damaged("a field expires at no likely time")),
     };
     if is_packed {
-        let mut packed = Packed::new(Form::ListPack, text(source)?)?;
+        let mut packed = Packed::read(Form::ListPack, source)?;
         while let Some(field) = packed.next()? {
             let (value, deadline) = (packed.expect()?, packed.expect_number()?.cast_unsigned());
             take(part(field, value, (deadline > 0).then_some(deadline))?)?;

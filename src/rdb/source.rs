@@ -16,6 +16,24 @@ pub trait Source {
     fn text_bytes_max(&self) -> u64 {
         VALUE_BYTES_MAX as u64
     }
+
+    /// Whether all its list packs are taken for those of Redis before 8.8.
+    fn has_only_old_packs(&self) -> bool {
+        false
+    }
+}
+
+/// One that does.
+pub struct OldPacks<'a>(pub &'a mut Bytes);
+
+impl Source for OldPacks<'_> {
+    fn take(&mut self, count: u64) -> Result<Bytes, RdbError> {
+        Source::take(self.0, count)
+    }
+
+    fn has_only_old_packs(&self) -> bool {
+        true
+    }
 }
 
 impl Source for Bytes {

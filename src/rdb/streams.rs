@@ -56,7 +56,7 @@ pub(super) fn read<E: From<RdbError>>(
 ) -> Result<(), E> {
     for _ in 0..number(source)? {
         let first = whole_id(&mut text(source)?)?;
-        read_node(first, Packed::new(Form::ListPack, text(source)?)?, take)?;
+        read_node(first, Packed::read(Form::ListPack, source)?, take)?;
     }
     let _entries = number(source)?;
     let mut history = History { last: id_in_halves(source)?, ..History::default() };

@@ -78,6 +78,18 @@ fn old_collections_are_read() {
 }
 
 #[test]
+fn an_element_that_just_fills_the_bytes_of_its_length_is_written_in_two_ways() {
+    for (length, back) in [(16_378, &b"\x7f\xff"[..]), (2_097_146, b"\x7f\xff\xff")] {
+        let elements = ["x".repeat(length), "Y".into()];
+        let old = list_pack(&elements);
+        let mut new = [&old[..11 + length], back, b"\x81Y\x02\xff"].concat();
+        new[..4].copy_from_slice(&(old.len() as u32 - 1).to_le_bytes());
+        let wanted = elements.map(|element| Part::Member(element.into()));
+        assert!([old, new].iter().all(|pack| parts(20, &with_length(pack)).unwrap() == wanted));
+    }
+}
+
+#[test]
 fn elements_of_list_packs_come_back() {
     let long = "x".repeat(5_000);
     let mut elements: Vec<String> = ["", "a", "007", "-0", "+1", "1.5"].map(String::from).into();
@@ -109,7 +121,8 @@ fn stream() -> (Vec<u8>, Vec<Part>) {
     writer.number(sizes.nodes());
     for (id, pairs) in entries {
         writer.entry(id, &pairs);
-        let mut node = Packed::new(Form::ListPack, list_pack(&pairs).into()).unwrap();
+        let mut source = Bytes::from(with_length(&list_pack(&pairs)));
+        let mut node = Packed::read(Form::ListPack, &mut source).unwrap();
         parts.push(Part::Entry(id, Pairs::of(Run::take(&mut node, 4).unwrap())));
     }
     let history = History { last: 900 << 64, deleted: 3, added: Some(777) };

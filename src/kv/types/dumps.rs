@@ -13,7 +13,7 @@ use crate::kv::flow::{Head, Shape};
 use crate::kv::keys::{Entry, Fields, Ground, Keys, Kind, Text, Value, fields_of};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
-use crate::rdb::{self, Part, RdbError, Seal};
+use crate::rdb::{self, OldPacks, Part, RdbError, Seal, Source};
 use crate::time::UnixMillis;
 use bytes::Bytes;
 use flag::{DENYOOM, READONLY, WRITE};
@@ -26,6 +26,8 @@ const LEVEL: u32 = 6;
 const COUNTED_LEVEL: u32 = 15;
 /// Besides its bytes. Then 17 million fit, which take about a minute.
 const ELEMENT_BYTES: usize = 4;
+/// From this feature level on it reads the list packs of Redis 8.8 rightly.
+const PACKS_LEVEL: u32 = 36;
 
 #[rustfmt::skip]
 pub(in crate::kv) const COMMANDS: &[Spec] = &[
@@ -247,7 +249,9 @@ fn read(kind: u8, mut source: Bytes, ground: &dyn Ground) -> Result<Value, Fault
     let (mut entry, mut text, mut stream) = (Entry::default(), None, Restored::default());
     let (mut bytes, most) = (0_usize, kept_max(ground));
     let each = if ground.level() >= COUNTED_LEVEL { ELEMENT_BYTES } else { 0 };
-    rdb::read_value(kind, &mut source, &mut |part| {
+    let from: &mut dyn Source =
+        if ground.level() >= PACKS_LEVEL { &mut source } else { &mut OldPacks(&mut source) };
+    rdb::read_value(kind, from, &mut |part| {
         let elements = if let Part::Entry(_, pairs) = &part { pairs.len().max(1) } else { 1 };
         bytes = bytes.saturating_add(part.bytes() + elements * each);
         if bytes > most {

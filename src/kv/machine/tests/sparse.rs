@@ -167,3 +167,18 @@ fn a_stream_with_entries_behind_its_last_id_is_not_restored() {
     assert_eq!([restore(32, 6), restore(33, 7), restore(33, 8)], [const { Reply::Ok }; 3]);
     assert_eq!(error(&restore(33, 6)), "ERR Bad data format");
 }
+
+#[test]
+fn a_pack_of_the_latest_redis_is_restored_from_level_36_on() {
+    let long = [&b"\xf0\xfa\x3f\0\0"[..], &[b'x'; 16_378], b"\x7f\xff"].concat();
+    let mut writer = rdb::Writer::default();
+    // A hash in a list pack, with one field.
+    writer.bytes.push(16);
+    writer.text(&[&b"\x0b\x40\0\0\x02\0"[..], &long, b"\x81Y\x02\xff"].concat());
+    let restore = unchecked(&[b"RESTORE", b"h", b"0", &rdb::sealed(writer.bytes, 11)]);
+    for (level, value) in [(35, "89"), (36, "Y")] {
+        let mut replica = Replica::new();
+        assert_eq!(replica.run_at(level, &restore), Reply::Ok);
+        assert_eq!(replica.read(&line("HVALS h")), Reply::Array(vec![Reply::Bulk(b(value))]));
+    }
+}
