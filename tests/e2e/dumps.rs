@@ -247,15 +247,28 @@ fn large_values_are_imported_whatever_their_shape_and_name() {
         let consumer = format!("{number}{}", "c".repeat(10_000));
         theirs.command(&["XGROUP", "CREATECONSUMER", "drained", "g", &consumer]);
     }
+    // Each of its claims repeats a long name: together they fit in no entry.
+    let owner = "o".repeat(100_000);
+    (0..700).for_each(|_| drop(theirs.line("XADD owned * field value")));
+    theirs.line("XGROUP CREATE owned g 0");
+    theirs.command(&["XREADGROUP", "GROUP", "g", &owner, "STREAMS", "owned", ">"]);
+    theirs.command(&["XADD", "owned", "*", "field", &"v".repeat(1_100_000)]);
     let cluster = Cluster::start_plain(gate::half());
-    let imported = cluster.ctl(&["import", "--once", &format!("redis://{}", redis.address)]);
+    let import = || cluster.ctl(&["import", "--once", &format!("redis://{}", redis.address)]);
+    let imported = import();
     assert!(imported.status.success(), "{}", text(&imported));
     let mut ours = cluster.client(1);
+    assert_eq!(ours.line("XPENDING owned g").items()[0].text(), "700");
     assert_eq!(ours.command(&["LLEN", &name]).text(), "1");
     assert_eq!(ours.line("XINFO CONSUMERS drained g").items().len(), 120);
     assert_eq!(ours.line("XPENDING drained tireless - + 9").items().len(), 1);
     assert!(ours.line("XADD drained 7-1 field value").is_error());
-    assert_eq!(ours.line("DBSIZE").text(), "2");
+    assert_eq!(ours.line("DBSIZE").text(), "3");
+
+    theirs.line("FLUSHALL");
+    theirs.command(&["RPUSH", &format!("{name}k"), &"e".repeat(1_100_000)]);
+    assert!(text(&import()).contains("key is larger than"));
+    assert_eq!(ours.line("DBSIZE").text(), "3", "none of its pieces stay");
 }
 
 #[test]

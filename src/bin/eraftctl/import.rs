@@ -17,6 +17,8 @@ use crate::progress::Progress;
 use crate::reach::{Reach, newest};
 use eraft::client::{Client, ClientError};
 use eraft::kv::Reply;
+use eraft::kv::parse::COMMAND_BYTES_MAX;
+use eraft::limits::VALUE_BYTES_MAX;
 use eraft::rdb::{DumpFile, RdbError, Record};
 use functions::Libraries;
 pub(crate) use functions::change_functions;
@@ -231,6 +233,11 @@ impl<'a> Loading<'a> {
     ) -> Result<(), Trouble> {
         // If the last piece never comes, the reader says why. Where this ends before, it sees that nobody wants them.
         while let Some(Piece { command, is_last }) = pieces.recv().await {
+            if command.bytes() > COMMAND_BYTES_MAX {
+                let why = format!("an element has more than about {VALUE_BYTES_MAX} bytes");
+                self.counts.refuse(format!("{name}: {why}"));
+                break;
+            }
             match self.client.execute(command).await.and_then(as_one) {
                 Ok(Reply::Array(replies)) if is_last => match &replies[..] {
                     [.., Reply::Integer(placed @ 0..)] => {

@@ -3,11 +3,11 @@
 use super::lapses::{Fleeting, Lapses, now};
 use super::steps::{Batch, Named, Step, Stop};
 use super::value::{Value, WHOLE_BYTES_MAX};
-use eraft::database::{DATABASES, split, stored};
+use eraft::database::{DATABASES, prefix, split, stored};
 use eraft::ids::Bucket;
 use eraft::kv::Command;
 use eraft::kv::functions::Policy;
-use eraft::limits::{PIPELINE_COMMANDS_MAX, VALUE_BYTES_MAX};
+use eraft::limits::{KEY_BYTES_MAX, PIPELINE_COMMANDS_MAX, VALUE_BYTES_MAX};
 use eraft::rdb::{DumpFile, Part, RdbError, Record, sealed};
 use eraft::shard::bucket_of;
 use std::collections::BTreeSet;
@@ -153,6 +153,11 @@ impl Reader {
 fn obstacle(name: &Named) -> Option<String> {
     if name.database >= u64::from(DATABASES) {
         return Some(format!("the last database is {}", DATABASES - 1));
+    }
+    // A large value would be put together under a short name first, and stay there.
+    let most = KEY_BYTES_MAX - prefix(name.database as u8).len();
+    if name.name.len() > most {
+        return Some(format!("key is larger than {most} bytes"));
     }
     (split(&name.name).0 > 0).then(|| "keys that begin so are reserved".to_owned())
 }

@@ -7,6 +7,7 @@
 
 use bytes::Bytes;
 use eraft::kv::{Command, Condition, Deadline, Expiry, GetExpiry, Words};
+use eraft::rdb::{Part, RdbError, has_expiring_fields, opened, read_value};
 use eraft::time::UnixMillis;
 use std::collections::{BTreeSet, HashMap};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -35,10 +36,30 @@ fn name(key: &[u8], what: Fleeting) -> u64 {
     xxh3_64_with_seed(key, what as u64)
 }
 
-/// Whether it is a SORT of which any key may have been an input.
-fn reads_by_pattern(command: &Command) -> bool {
-    let Command::Words(words) = command else { return false };
-    words.spec().name == "sort" && words.as_slice()[2..].iter().any(|word| word.contains(&b'*'))
+/// Where a command stores what may be something else here: any key may have been an input of a SORT by patterns, and a
+/// search for places has its own order and last digits.
+fn unsure_target<'a>(command: &Command, keys: &'a [Bytes]) -> Option<&'a Bytes> {
+    let Command::Words(words) = command else { return None };
+    match words.spec().name {
+        "sort" if words.as_slice()[2..].iter().any(|word| word.contains(&b'*')) => keys.last(),
+        "georadius" | "georadiusbymember" => keys.last(),
+        "geosearchstore" => keys.first(),
+        _ => None,
+    }
+}
+
+/// When the first field of a hash expires that DUMP has answered so.
+fn first_expiry(payload: &Bytes) -> Option<i64> {
+    payload.first().filter(|kind| has_expiring_fields(**kind))?;
+    let ((kind, mut value), mut first) = (opened(payload).ok()?, u64::MAX);
+    read_value(kind, &mut value, &mut |part| {
+        if let Part::ExpiringField(.., deadline) = part {
+            first = first.min(deadline);
+        }
+        Ok::<_, RdbError>(())
+    })
+    .ok()?;
+    first.try_into().ok()
 }
 
 /// This machine's time, milliseconds.
@@ -66,11 +87,10 @@ impl Lapses {
                 expiry: Expiry::Clear | Expiry::Set(_),
                 ..
             } => keys.iter().for_each(|key| self.forget(key)),
-            // Its target is the last.
-            _ if reads_by_pattern(command) => {
-                self.lapsed.extend(keys.last().map(|key| Bytes::copy_from_slice(key)));
-            }
-            _ => self.join(&keys, ended),
+            _ => match unsure_target(command, &keys) {
+                Some(target) => drop(self.lapsed.insert(Bytes::copy_from_slice(target))),
+                None => self.join(&keys, ended),
+            },
         }
         let Some(key) = keys.first() else { return };
         let at = |deadline: Deadline| deadline.instant(UnixMillis(began.cast_unsigned()));
@@ -96,13 +116,19 @@ impl Lapses {
         self.lapsed.extend(keys);
     }
 
-    /// Redis tells its replicas of deadlines of fields by HPEXPIREAT alone.
+    /// Redis tells its replicas of deadlines of fields by HPEXPIREAT and RESTORE alone.
     fn saw_words(&mut self, key: &[u8], words: &Words, began: i64) {
         let text = words.as_slice().get(2).and_then(|word| str::from_utf8(word).ok());
         let Some(millis) = text.and_then(|text| text.parse::<i64>().ok()) else { return };
         match words.spec().name {
             "hpexpireat" => self.note(key, Fleeting::Field, millis),
-            "restore" if millis > 0 => {
+            "restore" => {
+                if let Some(first) = first_expiry(&words.as_slice()[3]) {
+                    self.note(key, Fleeting::Field, first);
+                }
+                if millis <= 0 {
+                    return;
+                }
                 let mut options = words.as_slice()[4..].iter();
                 let is_instant = options.any(|word| word.eq_ignore_ascii_case(b"ABSTTL"));
                 let at = if is_instant { millis } else { began.saturating_add(millis) };
@@ -149,6 +175,7 @@ impl Lapses {
 mod tests {
     use super::*;
     use eraft::kv::parse::{Parsed, parse, resolve};
+    use eraft::rdb::{Kind, Writer, byte_of, sealed};
 
     /// The keys that lapse if each line is carried out at the second that stands before it.
     fn lapsed(lines: &[&str]) -> Vec<Bytes> {
@@ -173,6 +200,29 @@ mod tests {
         assert_eq!(lapsed(&["6 SUNIONSTORE k dumped", "6 DEL dumped"]), ["k"]);
         assert_eq!(lapsed(&["6 SORT l GET dump* STORE k", "6 SORT m STORE n"]), ["k"]);
         assert_eq!(lapsed(&["1 HPEXPIREAT h 5000 FIELDS 1 f", "6 HPERSIST h FIELDS 1 f"]), ["h"]);
+    }
+
+    #[test]
+    fn so_is_what_a_search_for_places_has_stored() {
+        assert_eq!(lapsed(&["1 GEOSEARCHSTORE k g FROMLONLAT 1 2 BYRADIUS 3 m"]), ["k"]);
+        assert_eq!(lapsed(&["1 GEORADIUS g 1 2 3 m STOREDIST k"]), ["k"]);
+    }
+
+    #[test]
+    fn the_deadlines_of_fields_count_that_have_come_by_restore() {
+        let mut dump = Writer::default();
+        dump.bytes.push(byte_of(Kind::ExpiringHash));
+        dump.first_expiry(5_000);
+        dump.number(1);
+        dump.field_expiry(Some(0));
+        [b"f", b"v"].iter().for_each(|text| dump.text(*text));
+        let restore = vec!["RESTORE".into(), "h".into(), "0".into(), sealed(dump.bytes, 12).into()];
+        let set = ["HSET", "h", "g", "v"].map(Bytes::from).to_vec();
+        let mut lapses = Lapses::default();
+        for (words, time, count) in [(restore, 0, 0), (set.clone(), 1_000, 0), (set, 6_000, 1)] {
+            lapses.saw(&Command::Words(Words::new(words).unwrap()), [time; 2]);
+            assert_eq!(lapses.count(), count, "at {time}");
+        }
     }
 
     #[test]

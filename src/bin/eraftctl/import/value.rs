@@ -4,7 +4,7 @@
 use super::steps::{Named, Piece, Step, Stop};
 use bytes::Bytes;
 use eraft::kv::{Command, Condition, Deadline, Digest, Eval, ExpireCondition, Expiry, Words};
-use eraft::rdb::{Delivery, Group, History, Part, translated};
+use eraft::rdb::{Group, History, Part, translated};
 use eraft::shard::bucket_of;
 use tokio::sync::mpsc;
 
@@ -12,12 +12,16 @@ use tokio::sync::mpsc;
 pub(super) const WHOLE_BYTES_MAX: usize = 1024 * 1024;
 /// A large one is sent in pieces of so many bytes.
 const PIECE_BYTES: usize = 256 * 1024;
+/// Commands go together up to so many.
+const COMMANDS_BYTES: usize = 8 * 1024 * 1024;
 /// What each element counts besides its bytes.
 const ELEMENT_BYTES: usize = 32;
 /// Pieces that are read before they are wanted.
 const PIECES_AHEAD: usize = 4;
 /// A large key that never gets all its pieces goes after a day.
 const HALF_MILLIS: i64 = 86_400_000;
+/// HPEXPIREAT takes none from 2^46 on, in the year 4199, and a leader whose time is ahead adds to it. Valkey has later ones.
+const FIELD_DEADLINE_MAX: u64 = (1 << 46) - (1 << 35);
 
 /// Lets the first key name the second, under which pieces are put together. What it named is removed: an earlier import
 /// may have been ended before it had put that in its place.
@@ -80,6 +84,11 @@ struct Large {
 
 fn word(word: impl ToString) -> Bytes {
     word.to_string().into()
+}
+
+/// Commands take no more, and count on from there.
+fn count(count: u64) -> Bytes {
+    word(count.min(i64::MAX.cast_unsigned()))
 }
 
 fn id(id: u128) -> Bytes {
@@ -149,7 +158,7 @@ impl Large {
                     commands.push(words([
                         b"HPEXPIREAT",
                         key,
-                        &word(deadline),
+                        &word(deadline.min(FIELD_DEADLINE_MAX)),
                         b"FIELDS",
                         b"1",
                         &field,
@@ -167,13 +176,13 @@ impl Large {
                     commands.push(words([b"XGROUP", b"DESTROY", key, b""]));
                     let mut history = vec!["XSETID".into(), key.clone(), id(last)];
                     if let Some(added) = added {
-                        history.extend(["ENTRIESADDED".into(), word(added)]);
+                        history.extend(["ENTRIESADDED".into(), count(added)]);
                         history.extend(["MAXDELETEDID".into(), id(deleted)]);
                     }
                     commands.push(command(history));
                 }
                 Part::Group(group, Group { last, read }) => {
-                    let read = read.map_or_else(|| "-1".into(), word);
+                    let read = read.map_or_else(|| "-1".into(), count);
                     let (last, about) = (id(last), b"ENTRIESREAD");
                     commands.push(words([b"XGROUP", b"CREATE", key, &group, &last, about, &read]));
                     self.group = group;
@@ -189,25 +198,14 @@ impl Large {
                     self.consumer = consumer;
                 }
                 // XCLAIM forgets what is pending there of an entry that was deleted, here as on Redis.
-                Part::Pending(at, Delivery { time, count }) => {
-                    let (group, consumer) = (&self.group, &self.consumer);
-                    // RETRYCOUNT takes no more, and a claim counts on from there.
-                    let count = count.min(i64::MAX.cast_unsigned());
-                    let (at, time, count) = (id(at), word(time), word(count));
-                    commands.push(words([
-                        b"XCLAIM",
-                        key,
-                        group,
-                        consumer,
-                        b"0",
-                        &at,
-                        b"TIME",
-                        &time,
-                        b"RETRYCOUNT",
-                        &count,
-                        b"FORCE",
-                        b"JUSTID",
-                    ]));
+                Part::Pending(at, delivery) => {
+                    // The names may be long, and are not copied.
+                    let mut claim = vec!["XCLAIM".into(), key.clone()];
+                    claim.extend([self.group.clone(), self.consumer.clone(), "0".into(), id(at)]);
+                    claim.extend(["TIME".into(), word(delivery.time)]);
+                    claim.extend(["RETRYCOUNT".into(), count(delivery.count)]);
+                    claim.extend(["FORCE".into(), "JUSTID".into()]);
+                    commands.push(command(claim));
                 }
             }
         }
@@ -251,15 +249,25 @@ impl<'a> Value<'a> {
             }
         };
         self.bytes = 0;
-        let mut commands = large.commands(std::mem::take(&mut self.parts));
-        if !std::mem::replace(&mut large.has_begun, true) {
-            let keys = vec![large.sign.clone(), large.name.clone()];
-            commands.insert(0, script(BEGIN, keys, vec![word(HALF_MILLIS)]));
-            commands.push(expire(large.name.clone(), Deadline::After(HALF_MILLIS)));
+        let mut all = large.commands(std::mem::take(&mut self.parts)).into_iter().peekable();
+        while all.peek().is_some() {
+            // They are larger than their parts where each repeats long names.
+            let (mut commands, mut bytes) = (Vec::new(), 0);
+            while let Some(command) =
+                all.next_if(|next| bytes == 0 || bytes + next.bytes() <= COMMANDS_BYTES)
+            {
+                bytes += command.bytes();
+                commands.push(command);
+            }
+            if !std::mem::replace(&mut large.has_begun, true) {
+                let keys = vec![large.sign.clone(), large.name.clone()];
+                commands.insert(0, script(BEGIN, keys, vec![word(HALF_MILLIS)]));
+                commands.push(expire(large.name.clone(), Deadline::After(HALF_MILLIS)));
+            }
+            let command = self.name.together(commands);
+            // Who takes them may have given up: then the rest is read and forgotten.
+            let _ = large.pieces.blocking_send(Piece { command, is_last: false });
         }
-        let command = self.name.together(commands);
-        // Who takes them may have given up: then the rest is read and forgotten.
-        let _ = large.pieces.blocking_send(Piece { command, is_last: false });
         Ok(())
     }
 
