@@ -106,7 +106,9 @@ pub(crate) async fn group(
         None => {
             let table = newest(&reach.client().await?).await?;
             let last = table.groups.keys().next_back().map_or(0, |group| group.0);
-            GroupId(last + 1)
+            let mut ids = last.checked_add(1).into_iter().chain(1..).map(GroupId);
+            ids.find(|group| !table.groups.contains_key(group))
+                .expect("there are more ids than groups")
         }
     };
     let replicas = place.placement();
@@ -170,7 +172,8 @@ async fn remove(reach: &Reach, node: NodeId, plan: Plan) -> Result<Answer, Troub
     if table.nodes.contains_key(&node) && !held.is_empty() {
         let groups: Vec<String> = held.iter().map(ToString::to_string).collect();
         let why = format!(
-            "node {} is still a member of {}; wait until it is empty (`eraftctl node drain {} --wait`)",
+            "node {} is still a member of {}; wait until it is empty (`eraftctl node drain {} --wait`). \
+             A group without a leader counts too: see `eraftctl status`",
             node.0,
             groups.join(", "),
             node.0
