@@ -1,18 +1,17 @@
 //! Commands that read formats of their own, damaged: HyperLogLogs, libraries and their dumps, bit
 //! fields, coordinates. Each is answered, and the machine goes on.
 
+use crate::memory::Memory;
 use crate::mutate::{Chance, damage};
 use bytes::Bytes;
 use eraft::codec::{decode, encode};
-use eraft::ids::{Bucket, GroupId};
+use eraft::ids::Bucket;
 use eraft::kv::parse::{Parsed, parse, resolve};
-use eraft::kv::{Command, EntryBuilder, Genesis, Machine, Reply, SessionLimits};
+use eraft::kv::{Command, EntryBuilder, Reply};
 use eraft::limits::BUCKETS;
 use eraft::rdb::sealed;
-use eraft::rows::{RowGeneration, Rows};
 use eraft::shard::{LEVEL_NEWEST, bucket_of};
 use eraft::time::UnixMillis;
-use std::collections::BTreeMap;
 
 /// Words are parted by commas. What a command has answered last stands in place of `?`.
 const LINES: [&str; 19] = [
@@ -37,36 +36,6 @@ const LINES: [&str; 19] = [
     "HGETALL,{k}i",
 ];
 
-/// The rows, and those that they may be reverted to.
-#[derive(Default)]
-struct Memory(BTreeMap<Vec<u8>, Bytes>, BTreeMap<Vec<u8>, Bytes>);
-
-impl Rows for Memory {
-    fn get(&self, key: &[u8]) -> Option<Bytes> {
-        self.0.get(key).cloned()
-    }
-
-    fn range(&self, from: &[u8], to: &[u8], each: &mut dyn FnMut(&[u8], &[u8]) -> bool) {
-        self.0.range(from.to_vec()..to.to_vec()).all(|(key, value)| each(key, value));
-    }
-
-    fn put(&mut self, key: Vec<u8>, value: Bytes) {
-        self.0.insert(key, value);
-    }
-
-    fn delete(&mut self, key: Vec<u8>) {
-        self.0.remove(&key);
-    }
-
-    fn set_revertible(&mut self, _yes: bool) {
-        self.1.clone_from(&self.0);
-    }
-
-    fn revert(&mut self) {
-        self.0.clone_from(&self.1);
-    }
-}
-
 /// The command of a line, after `change` has seen each word.
 fn command(line: &str, last: &[u8], mut change: impl FnMut(&mut Vec<u8>)) -> Option<Command> {
     let word = |word: &str| {
@@ -85,20 +54,14 @@ fn command(line: &str, last: &[u8], mut change: impl FnMut(&mut Vec<u8>)) -> Opt
     }
 }
 
-fn machine(rows: &mut Memory, buckets: Vec<Bucket>) -> Machine {
-    let genesis = Genesis {
-        hash_key: [1; 16],
-        buckets,
-        time: UnixMillis(0),
-        value_bytes_max: 1 << 20,
-        sessions: SessionLimits { sessions: 1, replies: 1, bytes: 1 },
-    };
-    Machine::create(GroupId(1), RowGeneration(1), rows, &genesis)
+/// Commands are let into a transaction, an entry and a frame by what they say of their size.
+pub(crate) fn assert_estimate(command: &Command) {
+    assert!(encode(command).len() <= 32 + command.bytes(), "{command:?}");
 }
 
 pub(crate) fn commands(chance: &mut Chance) {
     let (mut rows, mut last, mut is_whole) = (Memory::default(), Bytes::new(), true);
-    let mut machine = machine(&mut rows, vec![Bucket(0), bucket_of(b"k")]);
+    let mut machine = rows.machine(vec![Bucket(0), bucket_of(b"k")]);
     for (time, line) in (1..).zip(LINES) {
         let change = |word: &mut Vec<u8>| {
             if chance.below(if word.len() > 12 { 3 } else { 40 }) == 0 {
@@ -141,7 +104,7 @@ const BUILT: [&str; 16] = [
 /// Whatever a node can decode may get into the log.
 pub(crate) fn built(chance: &mut Chance) {
     let mut rows = Memory::default();
-    let mut machine = machine(&mut rows, (0..BUCKETS).map(Bucket).collect());
+    let mut machine = rows.machine((0..BUCKETS).map(Bucket).collect());
     for time in 1..200 {
         let commas = |word: &mut Vec<u8>| {
             word.iter_mut().filter(|it| **it == b';').for_each(|it| *it = b',')
@@ -156,6 +119,7 @@ pub(crate) fn built(chance: &mut Chance) {
             damage(chance, &mut bytes);
         }
         let Ok(command) = decode::<Command>(&bytes) else { continue };
+        assert_estimate(&command);
         let mut entry = EntryBuilder::new(UnixMillis(time)).of_level(LEVEL_NEWEST);
         entry.push(&command, None);
         let replies = machine.apply(&mut rows, machine.applied().next(), &entry.finish());

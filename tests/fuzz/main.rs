@@ -10,9 +10,11 @@
 mod certificates;
 mod codec;
 mod commands;
+mod dialogues;
 mod dumps;
 mod frames;
 mod log;
+mod memory;
 mod mutate;
 mod resp;
 mod scripts;
@@ -83,6 +85,11 @@ fn scripts_end() {
 #[test]
 fn commands_are_answered() {
     fuzz(10, commands::commands);
+}
+
+#[test]
+fn replicas_answer_alike_whatever_is_said() {
+    fuzz(3, dialogues::dialogues);
 }
 
 #[test]
