@@ -1,5 +1,5 @@
-//! Bytes in, values out: postcard with the two things it leaves to its caller, namely that nothing
-//! may follow the value and that the input's length was capped before (see `limits`).
+//! Bytes in, values out: postcard with what it leaves to its caller. Nothing may follow the value, a
+//! type that holds itself is [`nested`] only so deep, and the input's length was capped before (see `limits`).
 
 use serde::{Deserialize, Deserializer, Serialize, de};
 use std::cell::Cell;

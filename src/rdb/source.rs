@@ -23,7 +23,7 @@ pub trait Source {
     }
 }
 
-/// One that does.
+/// A value whose list packs are read as those of Redis before 8.8, as RESTORE does below feature level 36.
 pub struct OldPacks<'a>(pub &'a mut Bytes);
 
 impl Source for OldPacks<'_> {

@@ -1,6 +1,6 @@
 //! Hostile bytes for everything that reads bytes from outside: the log, Redis requests and replies,
-//! frames between nodes, the messages in them, scripts, dump files of Redis, and files with certificates. Whatever comes, it is
-//! an error or a value: never a panic, never more memory than the limits allow, never a loss that
+//! frames between nodes, the messages in them, commands, scripts, dump files of Redis, and files with certificates.
+//! Whatever comes, it is an error or a value: never a panic, never more memory than the limits allow, never a loss that
 //! goes unnoticed.
 //!
 //! Each target starts from inputs that are valid, damages them by chance, and feeds them in pieces by chance.

@@ -144,19 +144,19 @@ impl Command {
         keys
     }
 
-    /// For those that have not come through the parser. A key may have its database's mark, but no second one: SWAPDB
-    /// would take the first off, and bring its first row into another bucket than the rest.
-    pub(crate) fn check_marks(&self) -> Result<(), ReplyError> {
-        let is_reserved = self.any_key(&mut |key| split(split(key).1).0 > 0);
-        if is_reserved { Err(ReplyError::err(exceeded::RESERVED)) } else { Ok(()) }
-    }
-
     /// Shows those one by one.
     pub(crate) fn each_key(&self, mut each: impl FnMut(&Bytes)) {
         self.any_key(&mut |key| {
             each(key);
             false
         });
+    }
+
+    /// For commands that have not come through the parser. A key may have its database's mark, but no second one:
+    /// SWAPDB would take the first off, and bring its first row into another bucket than the rest.
+    pub(crate) fn check_marks(&self) -> Result<(), ReplyError> {
+        let is_reserved = self.any_key(&mut |key| split(split(key).1).0 > 0);
+        if is_reserved { Err(ReplyError::err(exceeded::RESERVED)) } else { Ok(()) }
     }
 
     /// Whether this read is known to look at no other keys.
