@@ -1,9 +1,12 @@
 //! Tests of an overlay on the model of a store.
 
+use super::rows::HITS_WITHOUT_DISK;
 use super::tidying::{FORGOTTEN_ROWS, SWEPT_PLACES, YIELDED_BYTES};
 use super::*;
+use crate::rows::{PartKey, Rows, Signposts};
 use crate::store::state::tests::one_row;
 use crate::store::state::{Flaky, ModelStore, ROW_OVERHEAD_BYTES};
+use bytes::Bytes;
 use proptest::prelude::*;
 
 /// Reads that fail are not mistaken for rows that are missing.
