@@ -48,10 +48,14 @@ pub(crate) fn with_more_100_above() -> u16 {
 /// Takes a block at a free port and at each of these distances from it, with what lies 500 and 1000 above.
 fn take(distances: &[u16]) -> u16 {
     let mut used = USED.lock().unwrap_or_else(|broken| broken.into_inner());
-    // Where to begin differs from process to process, so that two test runs seldom look at the same ports.
-    let first = FIRST + (std::process::id() as u16 % 1000) * BLOCK;
-    choose(&mut used, &bound(), first, distances)
+    choose(&mut used, &bound(), first_of(std::process::id()), distances)
         .unwrap_or_else(|| panic!("no free ports between {FIRST} and {LAST}"))
+}
+
+/// Where a process begins. Two that are started together would both find a port free, so theirs lie far apart.
+fn first_of(process: u32) -> u16 {
+    let (stretch, block) = (process % 11, process / 11 % 49);
+    FIRST + stretch as u16 * 1500 + block as u16 * BLOCK
 }
 
 fn choose(
@@ -138,4 +142,10 @@ fn there_are_always_more() {
             assert!(taken.all(|block| newest.iter().all(|other| other % 500 != block)));
         }
     }
+}
+
+#[test]
+fn processes_that_are_started_together_begin_at_different_ports() {
+    let first = |process| choose(&mut Vec::new(), &BTreeSet::new(), first_of(process), &[0]);
+    assert_eq!(BTreeSet::from_iter((7_000..7_500).map(first)).len(), 500);
 }
