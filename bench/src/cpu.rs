@@ -30,7 +30,7 @@ pub struct Options {
     /// The workloads, named as for `compare --only`
     #[arg(long, value_delimiter = ',', default_values = ["^set-256", "^set-64", "^get-256", "^get-64"])]
     only: Vec<String>,
-    /// Rounds of 3 s; medians are over these
+    /// Rounds of 3 s; for half of them the builds change places
     #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u16).range(1..))]
     rounds: u16,
     /// Exit with 1 if this build takes more by over so many percent
@@ -43,19 +43,13 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
     let other = Place { eraftd: Some(options.before.clone()), ..place.clone() };
     let (chosen, other) = (Workload::named(&options.only)?, Programs::find(&other)?);
     let (own, mut shares) = (Programs::find(place)?, BTreeMap::new());
-    for Workload { name, op, connections, pipeline } in chosen {
-        // New clusters: what one load leaves in caches and to compaction would be counted for the next.
-        let works = [Work::create(place)?, Work::create(place)?];
-        let own = Dev::filled(&own, &works[0], Op::Set, KEYS).await?.system;
-        let other = Dev::filled(&other, &works[1], Op::Set, KEYS).await?.system;
-        let load = Load { pipeline, time: ROUND, ..Load::highest(op, connections, KEYS) };
-        let mut rounds = Vec::new();
-        for round in 1..=options.rounds {
-            let (now, before) = tokio::try_join!(micros(&own, &load), micros(&other, &load))?;
-            eprintln!("round {round} {name}: {now:.1} us, before {before:.1}");
-            rounds.push(now / before);
-        }
-        shares.insert(name, median(rounds));
+    for workload in chosen {
+        // Of two copies of one build, the first can take a twentieth more. So each is the first for half of the rounds.
+        let rounds = options.rounds.div_ceil(2);
+        let as_first = share(place, [&own, &other], &workload, rounds).await?;
+        let as_second = 1.0 / share(place, [&other, &own], &workload, rounds).await?;
+        eprintln!("{}: {as_first:.2} as the first, {as_second:.2} as the second", workload.name);
+        shares.insert(workload.name, (as_first * as_second).sqrt());
     }
     if place.json {
         println!("{}", serde_json::to_string(&shares)?);
@@ -65,6 +59,28 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
         print!("{}", table(&Vec::from_iter(rows)));
     }
     Ok(shares.values().all(|share| *share <= 1.0 + f64::from(options.tolerance) / 100.0))
+}
+
+/// What the first build takes, as a share of what the second takes.
+async fn share(
+    place: &Place,
+    builds: [&Programs; 2],
+    workload: &Workload,
+    rounds: u16,
+) -> Result<f64> {
+    let Workload { ref name, op, connections, pipeline } = *workload;
+    // New clusters: what one load leaves in caches and to compaction would be counted for the next.
+    let works = [Work::create(place)?, Work::create(place)?];
+    let first = Dev::filled(builds[0], &works[0], Op::Set, KEYS).await?.system;
+    let second = Dev::filled(builds[1], &works[1], Op::Set, KEYS).await?.system;
+    let load = Load { pipeline, time: ROUND, ..Load::highest(op, connections, KEYS) };
+    let mut shares = Vec::new();
+    for round in 1..=rounds {
+        let (first, second) = tokio::try_join!(micros(&first, &load), micros(&second, &load))?;
+        eprintln!("round {round} {name}: the first {first:.1} us, the second {second:.1}");
+        shares.push(first / second);
+    }
+    Ok(median(shares))
 }
 
 /// For each command, on all nodes.
