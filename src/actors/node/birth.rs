@@ -10,6 +10,7 @@ use crate::actors::poller::{Poller, PollerMessage};
 use crate::actors::shared::Shared;
 use crate::actors::threads::LogHandle;
 use crate::ids::{ClusterId, NodeId, TableVersion};
+use crate::limits;
 use crate::net::message::{Identity, PeerMessage};
 use crate::shard::{Founder, InitPlan, NodeInfo, ReplicatedLimits, Table};
 use crate::store::home::Home;
@@ -171,6 +172,10 @@ impl Birthplace {
                 "{more} replicas of each group need as many nodes, and there are {nodes}: give a smaller \
                  --replication, or name more nodes in --cluster"
             ));
+        }
+        if replication.map_or(nodes, |it| it as usize) > limits::MEMBERS_MAX {
+            let most = limits::MEMBERS_MAX;
+            return Err(format!("a group has {most} replicas at most: give --replication 3, or 5"));
         }
         let mut hash_key = [0; 16];
         getrandom::fill(&mut hash_key).map_err(|error| error.to_string())?;
