@@ -319,3 +319,57 @@ impl<'a> Value<'a> {
         Ok(None)
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use eraft::ids::{GroupId, Index};
+    use eraft::kv::{EntryBuilder, Genesis, Machine, Reply, SessionLimits};
+    use eraft::rdb::{Consumer, Delivery};
+    use eraft::rows::RowGeneration;
+    use eraft::shard::LEVEL_NEWEST;
+    use eraft::store::state::{ModelStore, Overlay};
+    use eraft::time::UnixMillis;
+    use std::sync::Arc;
+
+    /// What a new group answers to the commands that add these parts.
+    fn replies(parts: Vec<Part>) -> Vec<Reply> {
+        let mut large = Large {
+            pieces: mpsc::channel(1).0,
+            name: "name".into(),
+            sign: "sign".into(),
+            has_begun: false,
+            has_anchor: false,
+            group: Bytes::new(),
+            consumer: Bytes::new(),
+        };
+        let mut entry = EntryBuilder::new(UnixMillis(1)).of_level(LEVEL_NEWEST);
+        large.commands(parts).iter().for_each(|command| entry.push(command, None));
+        let mut rows = Overlay::new(Arc::new(ModelStore::default()));
+        let genesis = Genesis {
+            hash_key: [1; 16],
+            buckets: vec![bucket_of(&large.name)],
+            time: UnixMillis(0),
+            value_bytes_max: 1 << 20,
+            sessions: SessionLimits { sessions: 1, replies: 1, bytes: 1 },
+        };
+        let mut machine = Machine::create(GroupId(1), RowGeneration(1), &mut rows, &genesis);
+        machine.apply(&mut rows, Index(1), &entry.finish()).unwrap()
+    }
+
+    #[test]
+    fn numbers_of_a_file_that_no_command_takes_are_brought_down() {
+        let most = u64::MAX;
+        let hash = vec![Part::ExpiringField("field".into(), "value".into(), (1 << 48) - 1)];
+        let stream = vec![
+            Part::History(History { last: 1, deleted: 0, added: Some(most) }),
+            Part::Group("group".into(), Group { last: 1, read: Some(most) }),
+            Part::Consumer("consumer".into(), Consumer { seen: 1, active: None }),
+            Part::Pending(1, Delivery { time: 1, count: most }),
+        ];
+        for replies in [hash, stream].map(replies) {
+            let has_failed = |it: &Reply| matches!(it, Reply::Error(_) | Reply::Redirect(_));
+            assert!(!replies.iter().any(has_failed), "{replies:?}");
+        }
+    }
+}

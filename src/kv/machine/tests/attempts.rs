@@ -72,11 +72,13 @@ fn the_next_script_of_its_transaction_sees_nothing_of_it() {
 
 #[test]
 fn a_read_only_one_beside_it_is_not_said_to_have_written() {
-    let mut entry = EntryBuilder::new(UnixMillis(START)).of_level(35);
-    entry.push(&parsed(&["EVAL", "return 1", "0"]), None);
-    entry.push(&parsed(&["EVAL_RO", "return ('x'):rep(2^27)", "0"]), None);
-    let replies = Replica::new().apply(&entry.finish());
-    assert!(error(&replies[1]).contains("changed nothing"), "{replies:?}");
+    for (level, write) in [(35, ["EVAL", "return 1", "0"]), (36, ["SET", "k", "v"])] {
+        let mut entry = EntryBuilder::new(UnixMillis(START)).of_level(level);
+        entry.push(&parsed(&write), None);
+        entry.push(&parsed(&["EVAL_RO", "return ('x'):rep(2^27)", "0"]), None);
+        let replies = Replica::new().apply(&entry.finish());
+        assert!(error(&replies[1]).contains("changed nothing"), "{replies:?}");
+    }
 }
 
 /// Many watches, scripts and buckets with keys of other databases may be stored.
