@@ -153,6 +153,12 @@ impl ReplyError {
         Self::not_done("the commands of other clients are too much work at the moment")
     }
 
+    /// The group's sessions have no room for its reply. A later copy has a chance.
+    #[must_use]
+    pub fn sessions_full() -> Self {
+        Self::not_done("too many unacknowledged replies are kept for clients")
+    }
+
     /// The command may or may not have been carried out.
     #[must_use]
     pub fn outcome_unknown(reason: impl fmt::Display) -> Self {

@@ -9,6 +9,7 @@
 mod kept;
 mod moved;
 mod replies;
+mod room;
 mod stored;
 
 use super::reply::{Reply, ReplyError};
@@ -21,11 +22,6 @@ use serde::{Deserialize, Serialize};
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-
-/// From this feature level on a request for which later ones wait is let in where there is no room.
-const OVERDRAFT_LEVEL: u32 = 25;
-/// Such requests may bring all replies to so many times their bound.
-const OVERDRAFT: u64 = 3;
 
 /// Names a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -120,17 +116,28 @@ pub(super) struct Sessions {
     dirty: BTreeSet<u64>,
     /// Clients and numbers of the replies whose own rows have to be written or removed.
     dirty_replies: BTreeSet<(u64, u64)>,
-    /// What [`Session::acknowledged_by`] said last, of which client and number, unless a session has changed since.
+    /// What [`Replies::without_those_below`] said last, of which client and number, unless a session has changed since.
     /// Thousands of commands that are refused in a row ask the same.
     counted: Cell<Option<(Asked, (u64, u64))>>,
+    /// Whether the present unit has been let in, once that is decided.
+    is_unit_in: Option<bool>,
     /// Clients and numbers of the replies that have come since they became [revertible](Sessions::set_revertible).
     added: Option<Vec<(u64, u64)>>,
 }
 
-/// What was counted is no part of the state.
+/// The rest is no part of the state.
 impl fmt::Debug for Sessions {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { sessions, by_expiry, bytes, dirty, dirty_replies, counted: _, added: _ } = self;
+        let Self {
+            sessions,
+            by_expiry,
+            bytes,
+            dirty,
+            dirty_replies,
+            counted: _,
+            is_unit_in: _,
+            added: _,
+        } = self;
         (sessions, by_expiry, bytes, dirty, dirty_replies).fmt(f)
     }
 }
@@ -148,7 +155,7 @@ impl Sessions {
 
     /// Judges a request at this replicated time.
     pub(super) fn judge(
-        &self,
+        &mut self,
         request: SessionRef,
         time: UnixMillis,
         bounds: &SessionLimits,
@@ -175,36 +182,10 @@ impl Sessions {
         if session.is_none() && self.sessions.len() as u64 >= bounds.sessions {
             return Verdict::Refuse(ReplyError::not_done("too many client sessions"));
         }
-        // The replies to later requests cannot be acknowledged before it is answered: room might never come.
-        if level >= OVERDRAFT_LEVEL
-            && request.sequence == low
-            && session.is_some_and(|it| it.replies.from(low).next().is_some())
-            && self.bytes / OVERDRAFT < bounds.bytes
-        {
-            return Verdict::Apply;
-        }
-        // What the request acknowledges makes room for its own reply.
-        let held = session.map_or(0, |session| session.replies.len() as u64);
-        if (held >= bounds.replies || self.bytes >= bounds.bytes)
-            && let Some((held, bytes)) = session.map(|it| self.count(it, (request.client, low)))
-            && (held >= bounds.replies || self.bytes - bytes >= bounds.bytes)
-        {
-            let why = "too many unacknowledged replies are kept for clients";
-            return Verdict::Refuse(ReplyError::not_done(why));
-        }
-        if session.is_none() && self.bytes >= bounds.bytes {
-            let why = "too many unacknowledged replies are kept for clients";
-            return Verdict::Refuse(ReplyError::not_done(why));
+        if !self.admit(request, bounds, level) {
+            return Verdict::Refuse(ReplyError::sessions_full());
         }
         Verdict::Apply
-    }
-
-    fn count(&self, session: &Session, asked: Asked) -> (u64, u64) {
-        let known = self.counted.get().filter(|(before, _)| *before == asked);
-        let counted =
-            known.map_or_else(|| session.acknowledged_by(asked.1), |(_, counted)| counted);
-        self.counted.set(Some((asked, counted)));
-        counted
     }
 
     /// Remembers the reply to a request that was applied.
@@ -252,20 +233,18 @@ impl Sessions {
             session.expires = expires;
             self.by_expiry.insert((session.expires, client));
         }
+        self.bytes -= session.replies.bytes();
         if low > session.low {
             session.low = low;
             session.replies.forget_below(low, |sequence, kept| {
-                self.bytes -= cost(kept);
                 if kept.has_row {
                     self.dirty_replies.insert((client, sequence));
                 }
             });
         }
         for (sequence, kept) in replies {
-            self.bytes += cost(&kept);
             let mut has_row = kept.has_row;
             if let Some(before) = session.replies.insert(sequence, kept) {
-                self.bytes -= cost(&before);
                 has_row |= before.has_row;
             } else if let Some(added) = &mut self.added {
                 added.push((client, sequence));
@@ -274,6 +253,7 @@ impl Sessions {
                 self.dirty_replies.insert((client, sequence));
             }
         }
+        self.bytes += session.replies.bytes();
         self.dirty.insert(client);
     }
 
@@ -287,7 +267,7 @@ impl Sessions {
         self.counted.take();
         for (client, sequence) in self.added.iter_mut().flat_map(std::mem::take) {
             let kept = self.sessions.get_mut(&client).and_then(|it| it.replies.remove(sequence));
-            self.bytes -= kept.as_ref().map_or(0, cost);
+            self.bytes -= kept.as_ref().map_or(0, Kept::bytes);
         }
     }
 
@@ -301,7 +281,7 @@ impl Sessions {
             self.by_expiry.pop_first();
             self.counted.take();
             if let Some(session) = self.sessions.remove(&client) {
-                self.bytes -= session.bytes();
+                self.bytes -= session.replies.bytes();
                 let with_rows = session.replies.iter().filter(|(_, kept)| kept.has_row);
                 self.dirty_replies.extend(with_rows.map(|(sequence, _)| (client, *sequence)));
             }
@@ -310,29 +290,10 @@ impl Sessions {
     }
 }
 
-impl Session {
-    /// Replies left, and bytes given back, once everything below `low` is forgotten.
-    fn acknowledged_by(&self, low: u64) -> (u64, u64) {
-        let all = (self.replies.len() as u64, 0);
-        self.replies
-            .iter()
-            .take_while(|(sequence, _)| *sequence < low)
-            .fold(all, |(left, bytes), (_, kept)| (left - 1, bytes + cost(kept)))
-    }
-
-    fn bytes(&self) -> u64 {
-        self.replies.iter().map(|(_, kept)| cost(kept)).sum()
-    }
-}
-
 /// Bytes a kept reply is charged with.
 #[must_use]
 pub fn kept_bytes(reply: &Reply) -> usize {
     reply.bytes() + 32
-}
-
-fn cost(kept: &Kept) -> u64 {
-    kept_bytes(&kept.reply) as u64
 }
 
 #[cfg(test)]
@@ -348,6 +309,7 @@ mod tests {
     }
 
     fn apply(sessions: &mut Sessions, request: SessionRef, time: u64) -> Verdict {
+        sessions.begin_unit();
         let verdict = sessions.judge(request, UnixMillis(time), &LIMITS, LEVEL_NEWEST);
         if verdict == Verdict::Apply {
             let reply = Reply::Integer(request.sequence.cast_signed());
@@ -384,24 +346,6 @@ mod tests {
         assert_eq!(apply(&mut sessions, request(1, 4, 2, 100), 5), Verdict::Apply);
         let again = Verdict::Again(Reply::Integer(2));
         assert_eq!(apply(&mut sessions, request(1, 2, 1, 100), 5), again);
-    }
-
-    #[test]
-    fn a_request_that_was_overtaken_gets_into_a_table_that_the_later_ones_have_filled() {
-        for (later, bytes, is_let_in) in [(3, 1, true), (1, 10_000, true), (1, 30_000, false)] {
-            let mut sessions = Sessions::default();
-            for sequence in 3..3 + later {
-                let reply = Reply::text("r".repeat(bytes));
-                sessions.record(request(1, sequence, 1, 100), None, &reply, LEVEL_NEWEST);
-            }
-            let first = request(1, 1, 1, 100);
-            let before = sessions.judge(first, UnixMillis(5), &LIMITS, OVERDRAFT_LEVEL - 1);
-            assert!(refused(&before, "TRYAGAIN"));
-            assert!(refused(&apply(&mut sessions, request(1, 2, 1, 100), 5), "TRYAGAIN"));
-            assert_eq!(apply(&mut sessions, first, 5) == Verdict::Apply, is_let_in);
-            assert_eq!(apply(&mut sessions, request(1, 2, 2, 100), 5) == Verdict::Apply, is_let_in);
-            assert!(refused(&apply(&mut sessions, request(1, 9, 3, 100), 5), "TRYAGAIN"));
-        }
     }
 
     #[test]

@@ -171,3 +171,22 @@ fn a_reply_that_has_begun_comes_whole_though_the_lead_moves() {
         }
     });
 }
+
+#[test]
+fn pipelines_whose_replies_fill_what_a_group_keeps_wait_and_are_done_whole() {
+    const CLIENTS: u16 = 12;
+    let cluster = Cluster::start_plain(gate::whole());
+    let value = "v".repeat(4_000_000);
+    assert!(cluster.client(1).command(&["SET", "large", &value]).is_ok());
+    let lines = ["GETEX large PERSIST", "INCR count"].repeat(3);
+    thread::scope(|scope| {
+        for number in 0..CLIENTS {
+            let (mut client, lines) = (cluster.client(number % NODES + 1), &lines);
+            scope.spawn(move || {
+                let replies = (0..2).flat_map(|_| pipeline(&mut client, lines));
+                assert_eq!(Vec::from_iter(replies.filter(Reply::is_error)), []);
+            });
+        }
+    });
+    assert_eq!(cluster.client(1).line("GET count").text(), (6 * CLIENTS).to_string());
+}

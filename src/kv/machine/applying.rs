@@ -63,6 +63,7 @@ impl Machine {
         self.meta.time = self.meta.time.max(reader.time());
         self.budget = Budget::of_level(reader.level());
         self.runaways.begin();
+        self.sessions.begin_unit();
         self.queue = Queue::default();
         self.watches.begin(self.meta.time, reader.level());
         self.sweep_first(rows)?;

@@ -225,8 +225,10 @@ impl Machine {
         };
         // Before the hand-off nobody waits, so the copy does. After it somebody does: then the table may
         // grow beyond its limits, by what one catching-up holds.
-        let bounds = &self.meta.session_limits;
-        if !frozen && pieces().next().is_some() && !self.sessions.have_room_for(pieces(), bounds) {
+        let has_room = || {
+            self.sessions.have_room_for(pieces(), &self.meta.session_limits, self.budget.level())
+        };
+        if !frozen && pieces().next().is_some() && !has_room() {
             return Err(MoveRefusal::NoRoom);
         }
         Ok(())

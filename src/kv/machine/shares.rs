@@ -25,6 +25,7 @@ pub(super) struct Written(BTreeMap<Vec<u8>, usize>);
 impl Machine {
     pub(super) fn begin_unit(&mut self) {
         self.allow_anew();
+        self.sessions.begin_unit();
         self.budget.begin_unit(self.runaways.is_late(self.budget.level()));
     }
 

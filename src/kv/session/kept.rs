@@ -1,5 +1,6 @@
 //! A reply that a session keeps. A large one is stored apart: the session's row is written anew at every request.
 
+use super::kept_bytes;
 use crate::ids::Bucket;
 use crate::kv::reply::Reply;
 use serde::{Deserialize, Serialize};
@@ -23,5 +24,10 @@ impl Kept {
     pub(super) fn new(bucket: Option<Bucket>, reply: &Reply, level: u32) -> Self {
         let has_row = level >= LARGE_LEVEL && reply.bytes() >= LARGE_BYTES;
         Self { bucket, reply: reply.clone(), has_row }
+    }
+
+    /// What it is charged with.
+    pub(super) fn bytes(&self) -> u64 {
+        kept_bytes(&self.reply) as u64
     }
 }

@@ -5,6 +5,7 @@
 //! the expiry hold in every group, and a reply stays true wherever it is kept: taking in more than is
 //! needed does no harm, forgetting some would.
 
+use super::room::FAIR_LEVEL;
 use super::{Kept, Sessions};
 use crate::kv::migration::{MovedReply, MovedSession, Ranges};
 use crate::kv::session::SessionLimits;
@@ -70,15 +71,19 @@ impl Sessions {
         &self,
         pieces: impl IntoIterator<Item = &'a MovedSession>,
         bounds: &SessionLimits,
+        level: u32,
     ) -> bool {
         let (mut sessions, mut bytes) = (self.sessions.len() as u64, self.bytes);
         let mut last = None;
         for piece in pieces {
             let known = self.sessions.get(&piece.client);
-            if known.is_none() && last != Some(piece.client) {
-                sessions += 1;
+            if last.replace(piece.client) != Some(piece.client) {
+                sessions += u64::from(known.is_none());
+                // Or a piece would wait for the end of the very replies that it takes the place of.
+                if let Some(session) = known.filter(|_| level >= FAIR_LEVEL) {
+                    bytes = bytes.saturating_sub(session.replies.without_those_below(piece.low).1);
+                }
             }
-            last = Some(piece.client);
             let is_new =
                 |kept: &&MovedReply| known.is_none_or(|s| s.replies.get(kept.sequence).is_none());
             let added = piece.replies.iter().filter(is_new);
@@ -150,7 +155,7 @@ mod tests {
         let whole = copied(&sessions, usize::MAX);
         assert_eq!(whole.sessions.len(), 3, "also of who has no reply the lowest number counts");
         assert_eq!(whole.sessions[&1].replies.iter().map(|it| it.0).collect::<Vec<_>>(), [1, 3]);
-        let bytes = whole.sessions.values().map(super::super::Session::bytes).sum::<u64>();
+        let bytes = whole.sessions.values().map(|it| it.replies.bytes()).sum::<u64>();
         assert_eq!(whole.bytes, bytes);
         let pieces = copied(&sessions, 1);
         assert_eq!(whole.sessions, pieces.sessions);
@@ -189,10 +194,13 @@ mod tests {
             expires: UnixMillis(200),
             replies: vec![MovedReply { sequence: 9, bucket: Bucket(9), reply: Reply::Ok }],
         };
-        assert!(sessions.have_room_for([&piece(1), &piece(2)], &LIMITS));
-        assert!(!sessions.have_room_for([&piece(3)], &LIMITS), "a fourth client");
+        assert!(sessions.have_room_for([&piece(1), &piece(2)], &LIMITS, LEVEL_NEWEST));
+        assert!(!sessions.have_room_for([&piece(3)], &LIMITS, LEVEL_NEWEST), "a fourth client");
         let small = SessionLimits { bytes: sessions.bytes + 50, ..LIMITS };
-        assert!(sessions.have_room_for([&piece(1)], &small));
-        assert!(!sessions.have_room_for([&piece(1), &piece(2)], &small));
+        assert!(sessions.have_room_for([&piece(1)], &small, LEVEL_NEWEST));
+        assert!(!sessions.have_room_for([&piece(1), &piece(2)], &small, LEVEL_NEWEST));
+        let later = MovedSession { low: 9, ..piece(1) };
+        let has_room = |level| sessions.have_room_for([&later, &piece(2)], &small, level);
+        assert!(has_room(FAIR_LEVEL) && !has_room(FAIR_LEVEL - 1));
     }
 }

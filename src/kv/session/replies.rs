@@ -13,60 +13,78 @@ const SPARE: usize = 16;
 
 /// See the module's first lines.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub(super) struct Replies(VecDeque<(u64, Kept)>);
+pub(super) struct Replies {
+    all: VecDeque<(u64, Kept)>,
+    bytes: u64,
+}
 
 impl Replies {
     pub(super) fn len(&self) -> usize {
-        self.0.len()
+        self.all.len()
+    }
+
+    pub(super) fn bytes(&self) -> u64 {
+        self.bytes
+    }
+
+    /// How many would be left, and how many bytes would go.
+    pub(super) fn without_those_below(&self, sequence: u64) -> (u64, u64) {
+        let gone = self.all.range(..self.count_below(sequence));
+        ((self.len() - gone.len()) as u64, gone.map(|(_, kept)| kept.bytes()).sum())
     }
 
     /// Those from this number on.
     pub(super) fn from(&self, sequence: u64) -> impl Iterator<Item = &(u64, Kept)> {
-        self.0.range(self.count_below(sequence)..)
+        self.all.range(self.count_below(sequence)..)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = &(u64, Kept)> {
-        self.0.iter()
+        self.all.iter()
     }
 
     pub(super) fn get(&self, sequence: u64) -> Option<&Kept> {
-        let (number, kept) = self.0.get(self.count_below(sequence))?;
+        let (number, kept) = self.all.get(self.count_below(sequence))?;
         (*number == sequence).then_some(kept)
     }
 
     /// The one that had this number.
     pub(super) fn insert(&mut self, sequence: u64, kept: Kept) -> Option<Kept> {
         let place = self.count_below(sequence);
-        match self.0.get_mut(place) {
-            None => self.0.push_back((sequence, kept)),
+        self.bytes += kept.bytes();
+        match self.all.get_mut(place) {
+            None => self.all.push_back((sequence, kept)),
             Some((number, before)) if *number == sequence => {
+                self.bytes -= before.bytes();
                 return Some(std::mem::replace(before, kept));
             }
-            Some(_) => self.0.insert(place, (sequence, kept)),
+            Some(_) => self.all.insert(place, (sequence, kept)),
         }
         None
     }
 
     pub(super) fn remove(&mut self, sequence: u64) -> Option<Kept> {
-        self.get(sequence)?;
-        self.0.remove(self.count_below(sequence)).map(|(_, kept)| kept)
+        self.bytes -= self.get(sequence)?.bytes();
+        self.all.remove(self.count_below(sequence)).map(|(_, kept)| kept)
     }
 
     /// Shows each before it goes.
     pub(super) fn forget_below(&mut self, sequence: u64, mut each: impl FnMut(u64, &Kept)) {
-        self.0.drain(..self.count_below(sequence)).for_each(|(number, kept)| each(number, &kept));
-        if self.0.capacity() > 8 * self.len() + SPARE {
-            self.0.shrink_to(2 * self.len());
+        for (number, kept) in self.all.drain(..self.count_below(sequence)) {
+            self.bytes -= kept.bytes();
+            each(number, &kept);
+        }
+        if self.all.capacity() > 8 * self.len() + SPARE {
+            self.all.shrink_to(2 * self.len());
         }
     }
 
     #[inline]
     fn count_below(&self, sequence: u64) -> usize {
         let is_below = |(number, _): &(u64, Kept)| *number < sequence;
-        if self.0.back().is_none_or(is_below) {
+        if self.all.back().is_none_or(is_below) {
             self.len()
         } else {
-            self.0.partition_point(is_below)
+            self.all.partition_point(is_below)
         }
     }
 }
@@ -84,7 +102,8 @@ impl Serialize for Replies {
 
 impl<'de> Deserialize<'de> for Replies {
     fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
-        Ok(Self(BTreeMap::deserialize(from)?.into_iter().collect()))
+        let all = BTreeMap::<u64, Kept>::deserialize(from)?;
+        Ok(Self { bytes: all.values().map(Kept::bytes).sum(), all: all.into_iter().collect() })
     }
 }
 
@@ -112,7 +131,7 @@ mod tests {
                     assert_eq!(map.pop_first(), Some((number, kept.clone())));
                 });
                 assert_eq!(map.range(..asked).next(), None);
-                assert!(replies.0.capacity() <= 8 * map.len() + SPARE);
+                assert!(replies.all.capacity() <= 8 * map.len() + SPARE);
             }
             let row = codec::encode(&map);
             assert_eq!(codec::encode(&replies), row);

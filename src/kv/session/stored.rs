@@ -1,7 +1,7 @@
 //! The rows of sessions: one for each, named by its client, and behind it one for each large reply, named by client and
 //! number.
 
-use super::{Kept, Session, Sessions, cost};
+use super::{Kept, Session, Sessions};
 use crate::codec;
 use bytes::Bytes;
 
@@ -27,13 +27,13 @@ impl Sessions {
         let client = u64::from_be_bytes(*client);
         if sequence.is_empty() {
             let session: Session = codec::decode(row).ok()?;
-            self.bytes += session.bytes();
+            self.bytes += session.replies.bytes();
             self.by_expiry.insert((session.expires, client));
             self.sessions.insert(client, session);
         } else {
             let sequence = u64::from_be_bytes(sequence.try_into().ok()?);
             let kept = Kept { has_row: true, ..codec::decode(row).ok()? };
-            self.bytes += cost(&kept);
+            self.bytes += kept.bytes();
             self.sessions.get_mut(&client)?.replies.insert(sequence, kept);
         }
         Some(())
