@@ -7,6 +7,7 @@ mod outlook;
 mod patience;
 mod redirects;
 mod rests;
+mod room;
 mod roundabout;
 mod sending;
 mod sweeps;
@@ -78,6 +79,8 @@ struct Inner {
     /// Those that wait for long where they were sent: see `rests`.
     resting: BTreeMap<UnitId, Box<Flight>>,
     is_looking: bool,
+    /// The last unit that was to go before the other writes to a group: see `room`.
+    firsts: BTreeMap<GroupId, UnitId>,
     patience: patience::Patience,
     last_unit: u64,
     outgoing: BTreeMap<Destination, Vec<Unit>>,
@@ -203,6 +206,7 @@ impl Router {
             flights: BTreeMap::new(),
             resting: BTreeMap::new(),
             is_looking: false,
+            firsts: BTreeMap::new(),
             patience: patience::Patience::default(),
             last_unit: UnitId::before_first(worker, mixed(client)),
             outgoing: BTreeMap::new(),

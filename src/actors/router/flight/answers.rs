@@ -1,5 +1,6 @@
 //! What follows from an answer: its unit is settled, or sent again.
 
+use super::room::lacks_room;
 use super::{Inner, Mode, Place, RETRY_MILLIS, Target, not_done};
 use crate::actors::router::gather::{Gather, Sink};
 use crate::codec;
@@ -44,12 +45,17 @@ impl Inner {
                 if is_crowded_out(&replies) && (flight.open == 0 || sessions_cover(&flight.work)) {
                     return self.pause(answer.unit, Refusal::Busy, now);
                 }
+                if flight.waits_under_its_numbers(&replies, &self.sessions) {
+                    // Only later units can acknowledge what may be in its way.
+                    self.firsts.retain(|_, first| *first != answer.unit);
+                    return self.pause(answer.unit, Refusal::Busy, now);
+                }
                 give_back(&flight.work, &mut replies);
+                if flight.open > 0 && flight.numbered.is_some() {
+                    doubt(&mut replies);
+                }
                 let Some(replies) = self.redirected(answer.unit, replies, now) else { return };
-                let Some(flight) = self.flights.get(&answer.unit) else { return };
-                let has_copies = flight.open > 0 && flight.numbered.is_some();
                 if !self.renewed(answer.unit, &replies, now) {
-                    let replies = if has_copies { doubted(replies) } else { replies };
                     self.settle(answer.unit, Outcome::Done(replies));
                 }
             }
@@ -67,6 +73,9 @@ impl Inner {
             self.sessions.withdraw(group, &mut flight.work);
             flight.numbered = None;
             self.pause(id, Refusal::Busy, now);
+            if replies.iter().any(lacks_room) {
+                self.let_go_first(id, group);
+            }
         }
         whole
     }
@@ -156,12 +165,14 @@ fn give_back(work: &Work, replies: &mut [Reply]) {
 }
 
 /// Replies to a unit of which a copy is still on its way: what its session has refused, that one may do.
-fn doubted(replies: Vec<Reply>) -> Vec<Reply> {
-    let doubt = |reply| match reply {
-        Reply::Error(error) if error.is_of_one_copy() => error.doubted().into(),
-        reply => reply,
-    };
-    replies.into_iter().map(doubt).collect()
+fn doubt(replies: &mut [Reply]) {
+    for reply in replies {
+        if let Reply::Error(error) = reply
+            && error.is_of_one_copy()
+        {
+            *reply = error.doubted().into();
+        }
+    }
 }
 
 /// Whether sending it again can do no harm: reads, and writes under a session.

@@ -98,6 +98,11 @@ impl Inner {
         }
         let is_new = !flight.is_read && flight.numbered.is_none();
         let forwarded = !matches!(destination, Destination::Here(_));
+        if forwarded && self.stands_back(id, group) && flight.needs_numbers() {
+            let flight = self.flights.get_mut(&id).expect("just seen");
+            (flight.place, flight.refusal) = (Place::Waiting(now), Some(Refusal::Busy));
+            return;
+        }
         let time = (forwarded && is_new).then(|| self.sessions.time(group, self.clock(now), now));
         let flight = self.flights.get_mut(&id).expect("just seen");
         if let Some(time) = time {

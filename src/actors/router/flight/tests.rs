@@ -4,7 +4,8 @@ use super::sending::LEADERLESS_MILLIS;
 use super::sweeps::Sweeping;
 use super::*;
 use crate::actors::group::event::Lead;
-use crate::kv::{Command, Reply, ReplyError};
+use crate::ids::Bucket;
+use crate::kv::{Command, Redirect, Reply, ReplyError};
 use crate::net::message::{Ask, Wanted};
 use crate::shard::{Table, local_plan};
 use crate::time::UnixMillis;
@@ -36,7 +37,7 @@ fn forward(router: &Router, id: UnitId) {
 }
 
 fn refused() -> Outcome {
-    Outcome::Done(vec![ReplyError::not_done("too many unacknowledged replies").into()])
+    Outcome::Done(vec![ReplyError::sessions_full().into()])
 }
 
 #[test]
@@ -68,6 +69,30 @@ fn a_write_refused_by_its_session_is_tried_again_under_a_new_number() {
 }
 
 #[test]
+fn a_write_that_found_no_room_goes_before_the_others() {
+    actix_rt::System::new().block_on(async {
+        let (router, group, board) = (router(), GroupId(3), Arc::new(Board::default()));
+        assert!(router.routing().is_none(), "it has looked at what is shared");
+        let (role, term) = (crate::raft::Role::Follower, crate::ids::Term(1));
+        board.publish(Lead { group, role, leader: Some(NodeId(2)), term });
+        router.0.borrow_mut().boards.insert(group, board);
+        let [first, second] = [(); 2].map(|()| submit(&router));
+        router.0.borrow_mut().outgoing.clear();
+        router.answered([first.1, second.1].map(|unit| Answer { unit, outcome: refused() }).into());
+        let _third = submit(&router);
+        let sent = || {
+            let mut inner = router.0.borrow_mut();
+            let all = Vec::from_iter(inner.flights.keys().copied());
+            all.into_iter().for_each(|id| inner.send(id, MonoMillis(0)));
+            Vec::from_iter(inner.flights.values().map(|it| matches!(it.place, Place::Sent(..))))
+        };
+        assert_eq!(sent(), [true, false, false]);
+        router.answered(vec![Answer { unit: first.1, outcome: Outcome::Done(vec![Reply::Ok]) }]);
+        assert_eq!(sent(), [true, true]);
+    });
+}
+
+#[test]
 fn what_others_have_crowded_out_of_an_entry_is_sent_again_as_it_was() {
     actix_rt::System::new().block_on(async {
         for copies in 0..3 {
@@ -83,16 +108,46 @@ fn what_others_have_crowded_out_of_an_entry_is_sent_again_as_it_was() {
     });
 }
 
+/// A pipeline of two writes, of which one copy gets these replies.
+fn answered_pair(router: &Router, copies: usize, replies: [Reply; 2]) -> (Ticket, UnitId) {
+    let work = Work::Keys(vec![append(&Bytes::new()); 2]);
+    let ticket = router.submit([(Target::Group(GroupId(3)), work)], Mode::Anywhere);
+    let unit = UnitId(router.0.borrow().last_unit);
+    (0..copies).for_each(|_| forward(router, unit));
+    router.answered(vec![Answer { unit, outcome: Outcome::Done(replies.into()) }]);
+    (ticket, unit)
+}
+
+const MOVING: Reply = Reply::Redirect(Redirect::NotYet { bucket: Bucket(0) });
+
 #[test]
-fn with_another_copy_on_its_way_the_number_stays() {
+fn with_a_copy_or_a_bucket_on_its_way_it_waits_for_room_under_its_numbers() {
     actix_rt::System::new().block_on(async {
-        let router = router();
-        let (ticket, unit) = submit(&router);
-        forward(&router, unit);
-        forward(&router, unit);
-        router.answered(vec![Answer { unit, outcome: refused() }]);
-        let Outcome::Done(replies) = &ticket.await[0].outcome else { panic!("it was answered") };
-        assert!(matches!(&replies[..], [Reply::Error(error)] if error.code == "UNKNOWN"));
+        let full = || Reply::from(ReplyError::sessions_full());
+        for (copies, second) in [(2, full()), (1, MOVING), (2, MOVING)] {
+            let router = router();
+            let (_ticket, unit) = answered_pair(&router, copies, [full(), second]);
+            let flight = &router.0.borrow().flights[&unit];
+            let Work::Keys(asks) = &flight.work else { panic!("{flight:?}") };
+            assert!(asks.iter().map(|ask| ask.session.unwrap().sequence).eq([1, 2]));
+            assert!(matches!(flight.place, Place::Waiting(_)));
+        }
+    });
+}
+
+#[test]
+fn what_another_copy_may_still_do_is_not_called_not_done() {
+    actix_rt::System::new().block_on(async {
+        let no_session = ReplyError::not_done("too many client sessions");
+        for (first, refusal) in [(Reply::Ok, ReplyError::sessions_full()), (MOVING, no_session)] {
+            let router = router();
+            let (ticket, _) = answered_pair(&router, 2, [first, refusal.into()]);
+            // The part that was sent on, if any.
+            let unit = UnitId(router.0.borrow().last_unit);
+            router.answered(vec![Answer { unit, outcome: Outcome::Done(vec![Reply::Ok]) }]);
+            let Outcome::Done(replies) = &ticket.await[0].outcome else { panic!("no replies") };
+            assert!(matches!(&replies[..], [Reply::Ok, Reply::Error(it)] if it.code == "UNKNOWN"));
+        }
     });
 }
 
