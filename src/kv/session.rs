@@ -17,6 +17,7 @@ use crate::ids::Bucket;
 use crate::limits;
 use crate::time::UnixMillis;
 use kept::Kept;
+pub use kept::kept_bytes;
 use replies::Replies;
 use serde::{Deserialize, Serialize};
 use std::cell::Cell;
@@ -288,12 +289,6 @@ impl Sessions {
             self.dirty.insert(client);
         }
     }
-}
-
-/// Bytes a kept reply is charged with.
-#[must_use]
-pub fn kept_bytes(reply: &Reply) -> usize {
-    reply.bytes() + 32
 }
 
 #[cfg(test)]

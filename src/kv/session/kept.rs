@@ -1,6 +1,5 @@
 //! A reply that a session keeps. A large one is stored apart: the session's row is written anew at every request.
 
-use super::kept_bytes;
 use crate::ids::Bucket;
 use crate::kv::reply::Reply;
 use serde::{Deserialize, Serialize};
@@ -30,4 +29,10 @@ impl Kept {
     pub(super) fn bytes(&self) -> u64 {
         kept_bytes(&self.reply) as u64
     }
+}
+
+/// Bytes a kept reply is charged with.
+#[must_use]
+pub fn kept_bytes(reply: &Reply) -> usize {
+    reply.bytes() + 32
 }

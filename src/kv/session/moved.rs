@@ -6,7 +6,7 @@
 //! needed does no harm, forgetting some would.
 
 use super::room::FAIR_LEVEL;
-use super::{Kept, Sessions};
+use super::{Kept, Sessions, kept_bytes};
 use crate::kv::migration::{MovedReply, MovedSession, Ranges};
 use crate::kv::session::SessionLimits;
 use crate::time::UnixMillis;
@@ -87,7 +87,7 @@ impl Sessions {
             let is_new =
                 |kept: &&MovedReply| known.is_none_or(|s| s.replies.get(kept.sequence).is_none());
             let added = piece.replies.iter().filter(is_new);
-            bytes += added.map(|kept| kept.reply.bytes() as u64 + 32).sum::<u64>();
+            bytes += added.map(|kept| kept_bytes(&kept.reply) as u64).sum::<u64>();
         }
         sessions <= bounds.sessions && bytes <= bounds.bytes
     }
