@@ -318,7 +318,7 @@ impl Overlay {
         &self.store
     }
 
-    /// The first read that failed since this was last asked. [`Rows`] cannot say so; whatever was
+    /// The first read that failed since this was last asked. [`crate::rows::Rows`] cannot say so; whatever was
     /// applied since may rest on rows that seemed to be missing, so discard it and stop.
     pub fn take_error(&mut self) -> Option<StateError> {
         self.error.take()
