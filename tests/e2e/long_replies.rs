@@ -174,11 +174,11 @@ fn a_reply_that_has_begun_comes_whole_though_the_lead_moves() {
 
 #[test]
 fn pipelines_whose_replies_fill_what_a_group_keeps_wait_and_are_done_whole() {
-    const CLIENTS: u16 = 12;
+    const CLIENTS: u16 = 18;
     let cluster = Cluster::start_plain(gate::whole());
     let value = "v".repeat(4_000_000);
     assert!(cluster.client(1).command(&["SET", "large", &value]).is_ok());
-    let lines = ["GETEX large PERSIST", "INCR count"].repeat(3);
+    let lines = ["EVAL return(redis.call('get',KEYS[1])) 1 large", "INCR count"].repeat(3);
     thread::scope(|scope| {
         for number in 0..CLIENTS {
             let (mut client, lines) = (cluster.client(number % NODES + 1), &lines);
