@@ -44,7 +44,7 @@ pub async fn run(place: &Place, options: &Options) -> Result<bool> {
     let (chosen, other) = (Workload::named(&options.only)?, Programs::find(&other)?);
     let (own, mut shares) = (Programs::find(place)?, BTreeMap::new());
     for workload in chosen {
-        // Of two copies of one build, the first can take a twentieth more. So each is the first for half of the rounds.
+        // Which is started and asked first can make a difference of some percent. So each is, for half of the rounds.
         let rounds = options.rounds.div_ceil(2);
         let as_first = share(place, [&own, &other], &workload, rounds).await?;
         let as_second = 1.0 / share(place, [&other, &own], &workload, rounds).await?;
