@@ -4,7 +4,7 @@
 //! says that it needs it no more (each request carries the client's lowest unanswered number), or until
 //! the request's own expiry in replicated time. A retry after that is refused as "outcome unknown". The
 //! table is bounded: when it is full, new requests are refused as "not done" rather than old ones
-//! forgotten. Sessions are replicated state; they are judged by replicated time alone.
+//! forgotten (`room` says which). Sessions are replicated state; they are judged by replicated time alone.
 
 mod kept;
 mod moved;

@@ -8,9 +8,9 @@ use super::{Asked, Session, SessionLimits, SessionRef, Sessions};
 pub(super) const OVERDRAFT_LEVEL: u32 = 25;
 /// Such requests may bring all replies to so many times their bound.
 const OVERDRAFT: u64 = 3;
-/// From this one on a unit is let in whole or not at all, since a router sends again only what has done nothing; what a
-/// request acknowledges goes though it is refused; what a page of a move acknowledges is room for it; and modest sessions
-/// are let in.
+/// From this one on the bound of bytes lets a unit in whole or not at all, since a router sends again only what has done
+/// nothing; what a request acknowledges goes though it is refused; what a page of a move acknowledges is room for it; and
+/// modest sessions are let in.
 pub(super) const FAIR_LEVEL: u32 = 37;
 /// A session is modest below this part of the bound. Those with large replies would pass the room on to themselves for
 /// ever, each request taking what it acknowledges.

@@ -15,7 +15,7 @@ pub(super) fn lacks_room(reply: &Reply) -> bool {
 }
 
 impl Inner {
-    /// Unless another does.
+    /// A unit that was refused goes before the other writes to its group, unless another does.
     pub(super) fn let_go_first(&mut self, id: UnitId, group: GroupId) {
         if !self.stands_back(id, group) {
             self.firsts.insert(group, id);
