@@ -1,18 +1,32 @@
 //! Tests of the router, with nobody at the other end.
 
+mod numbers;
+
 use super::sending::LEADERLESS_MILLIS;
 use super::sweeps::Sweeping;
 use super::*;
 use crate::actors::group::event::Lead;
-use crate::ids::Bucket;
-use crate::kv::{Command, Redirect, Reply, ReplyError};
+use crate::ids::Term;
+use crate::kv::{Command, Reply, ReplyError};
 use crate::net::message::{Ask, Wanted};
+use crate::raft::Role;
 use crate::shard::{Table, local_plan};
 use crate::time::UnixMillis;
 use bytes::Bytes;
 
 fn router() -> Router {
     Router::new(Arc::new(Shared::new(NodeId(1))), 0, 7)
+}
+
+/// What the replica of group 3 here tells this router.
+fn board(router: &Router) -> Arc<Board> {
+    assert!(router.routing().is_none(), "it has looked at what is shared");
+    router.0.borrow_mut().boards.entry(GroupId(3)).or_default().clone()
+}
+
+fn led_by(router: &Router, leader: Option<NodeId>) {
+    let role = if leader == Some(NodeId(1)) { Role::Leader } else { Role::Follower };
+    board(router).publish(Lead { group: GroupId(3), role, leader, term: Term(1) });
 }
 
 fn append(value: &Bytes) -> Ask {
@@ -36,10 +50,6 @@ fn forward(router: &Router, id: UnitId) {
     flight.open += 1;
 }
 
-fn refused() -> Outcome {
-    Outcome::Done(vec![ReplyError::sessions_full().into()])
-}
-
 #[test]
 fn what_fits_no_entry_is_refused_at_once_and_costs_nothing() {
     actix_rt::System::new().block_on(async {
@@ -50,118 +60,6 @@ fn what_fits_no_entry_is_refused_at_once_and_costs_nothing() {
         let settled = router.submit(work, Mode::Anywhere).await;
         assert_eq!(settled[0].outcome, Outcome::NotDone(Refusal::TooLarge));
         assert_eq!(router.shared().requests.bytes.load(std::sync::atomic::Ordering::Relaxed), 0);
-    });
-}
-
-#[test]
-fn a_write_refused_by_its_session_is_tried_again_under_a_new_number() {
-    actix_rt::System::new().block_on(async {
-        let router = router();
-        let (_ticket, unit) = submit(&router);
-        forward(&router, unit);
-        router.answered(vec![Answer { unit, outcome: refused() }]);
-        let inner = router.0.borrow();
-        let flight = inner.flights.get(&unit).expect("not settled");
-        assert_eq!(flight.numbered, None);
-        assert!(matches!(&flight.work, Work::Keys(asks) if asks[0].session.is_none()));
-        assert!(matches!(flight.place, Place::Waiting(_)));
-    });
-}
-
-#[test]
-fn a_write_that_found_no_room_goes_before_the_others() {
-    actix_rt::System::new().block_on(async {
-        let (router, group, board) = (router(), GroupId(3), Arc::new(Board::default()));
-        assert!(router.routing().is_none(), "it has looked at what is shared");
-        let (role, term) = (crate::raft::Role::Follower, crate::ids::Term(1));
-        board.publish(Lead { group, role, leader: Some(NodeId(2)), term });
-        router.0.borrow_mut().boards.insert(group, board);
-        let [first, second] = [(); 2].map(|()| submit(&router));
-        router.0.borrow_mut().outgoing.clear();
-        router.answered([first.1, second.1].map(|unit| Answer { unit, outcome: refused() }).into());
-        let _third = submit(&router);
-        let sent = || {
-            let mut inner = router.0.borrow_mut();
-            let all = Vec::from_iter(inner.flights.keys().copied());
-            all.into_iter().for_each(|id| inner.send(id, MonoMillis(0)));
-            Vec::from_iter(inner.flights.values().map(|it| matches!(it.place, Place::Sent(..))))
-        };
-        assert_eq!(sent(), [true, false, false]);
-        router.answered(vec![Answer { unit: first.1, outcome: Outcome::Done(vec![Reply::Ok]) }]);
-        assert_eq!(sent(), [true, true]);
-    });
-}
-
-#[test]
-fn what_others_have_crowded_out_of_an_entry_is_sent_again_as_it_was() {
-    actix_rt::System::new().block_on(async {
-        for copies in 0..3 {
-            let router = router();
-            let (_ticket, unit) = submit(&router);
-            (0..copies).for_each(|_| forward(&router, unit));
-            let work = router.0.borrow().flights[&unit].work.clone();
-            let outcome = Outcome::Done(vec![ReplyError::crowded_out().into()]);
-            router.answered(vec![Answer { unit, outcome }]);
-            let flight = &router.0.borrow().flights[&unit];
-            assert!(matches!(flight.place, Place::Waiting(_)) && flight.work == work);
-        }
-    });
-}
-
-/// A pipeline of two writes, of which one copy gets these replies.
-fn answered_pair(router: &Router, copies: usize, replies: [Reply; 2]) -> (Ticket, UnitId) {
-    let work = Work::Keys(vec![append(&Bytes::new()); 2]);
-    let ticket = router.submit([(Target::Group(GroupId(3)), work)], Mode::Anywhere);
-    let unit = UnitId(router.0.borrow().last_unit);
-    (0..copies).for_each(|_| forward(router, unit));
-    router.answered(vec![Answer { unit, outcome: Outcome::Done(replies.into()) }]);
-    (ticket, unit)
-}
-
-const MOVING: Reply = Reply::Redirect(Redirect::NotYet { bucket: Bucket(0) });
-
-#[test]
-fn with_a_copy_or_a_bucket_on_its_way_it_waits_for_room_under_its_numbers() {
-    actix_rt::System::new().block_on(async {
-        let full = || Reply::from(ReplyError::sessions_full());
-        for (copies, second) in [(2, full()), (1, MOVING), (2, MOVING)] {
-            let router = router();
-            let (_ticket, unit) = answered_pair(&router, copies, [full(), second]);
-            let flight = &router.0.borrow().flights[&unit];
-            let Work::Keys(asks) = &flight.work else { panic!("{flight:?}") };
-            assert!(asks.iter().map(|ask| ask.session.unwrap().sequence).eq([1, 2]));
-            assert!(matches!(flight.place, Place::Waiting(_)));
-        }
-    });
-}
-
-#[test]
-fn what_another_copy_may_still_do_is_not_called_not_done() {
-    actix_rt::System::new().block_on(async {
-        let no_session = ReplyError::not_done("too many client sessions");
-        for (first, refusal) in [(Reply::Ok, ReplyError::sessions_full()), (MOVING, no_session)] {
-            let router = router();
-            let (ticket, _) = answered_pair(&router, 2, [first, refusal.into()]);
-            // The part that was sent on, if any.
-            let unit = UnitId(router.0.borrow().last_unit);
-            router.answered(vec![Answer { unit, outcome: Outcome::Done(vec![Reply::Ok]) }]);
-            let Outcome::Done(replies) = &ticket.await[0].outcome else { panic!("no replies") };
-            assert!(matches!(&replies[..], [Reply::Ok, Reply::Error(it)] if it.code == "UNKNOWN"));
-        }
-    });
-}
-
-#[test]
-fn a_refusal_that_every_copy_gets_is_certain() {
-    actix_rt::System::new().block_on(async {
-        let router = router();
-        let (ticket, unit) = submit(&router);
-        forward(&router, unit);
-        forward(&router, unit);
-        let refusal = ReplyError::not_done("scripts just before this one had to be ended");
-        let outcome = Outcome::Done(vec![refusal.into()]);
-        router.answered(vec![Answer { unit, outcome: outcome.clone() }]);
-        assert_eq!(ticket.await[0].outcome, outcome);
     });
 }
 
@@ -187,13 +85,7 @@ fn what_has_settled_does_not_leave_any_more() {
 fn a_piece_is_asked_of_one_replica_at_a_time_and_says_where_the_others_are() {
     actix_rt::System::new().block_on(async {
         let (router, group) = (router(), GroupId(3));
-        assert!(router.routing().is_none(), "it has looked at what is shared");
-        let board = Arc::new(Board::default());
-        router.0.borrow_mut().boards.insert(group, board.clone());
-        let leads = |node| {
-            let (role, term) = (crate::raft::Role::Follower, crate::ids::Term(1));
-            board.publish(Lead { group, role, leader: Some(NodeId(node)), term });
-        };
+        let leads = |node| led_by(&router, Some(NodeId(node)));
         // As if it had left.
         let ask = |target, number| {
             let words = ["LRANGE", "list", "0", "-1"].map(|word| Bytes::from(word.as_bytes()));
@@ -245,12 +137,8 @@ fn a_sweep_that_ends_lets_the_next_begin() {
 fn a_read_that_an_observer_here_cannot_answer_is_put_to_the_leader() {
     actix_rt::System::new().block_on(async {
         let (router, group, leader) = (router(), GroupId(3), NodeId(2));
-        assert!(router.routing().is_none(), "it has looked at what is shared");
-        let board = Arc::new(Board::default());
-        let (role, term) = (crate::raft::Role::Follower, crate::ids::Term(1));
-        board.publish(Lead { group, role, leader: Some(leader), term });
-        board.set_observes(true);
-        router.0.borrow_mut().boards.insert(group, board);
+        led_by(&router, Some(leader));
+        board(&router).set_observes(true);
         let submit = |command| {
             let work = Work::Keys(vec![Ask { command, session: None }]);
             let ticket = router.submit([(Target::Group(group), work)], Mode::Here);
@@ -271,20 +159,15 @@ fn a_read_that_an_observer_here_cannot_answer_is_put_to_the_leader() {
 #[test]
 fn a_read_does_not_stay_with_a_replica_here_that_has_lost_the_lead() {
     actix_rt::System::new().block_on(async {
-        let (router, group, board) = (router(), GroupId(3), Arc::new(Board::default()));
-        assert!(router.routing().is_none(), "it has looked at what is shared");
-        let publish = |role, leader| {
-            board.publish(Lead { group, role, leader: Some(leader), term: crate::ids::Term(1) })
-        };
-        publish(crate::raft::Role::Leader, NodeId(1));
-        router.0.borrow_mut().boards.insert(group, board.clone());
+        let (router, group) = (router(), GroupId(3));
+        led_by(&router, Some(NodeId(1)));
         let key = Bytes::from_static(b"k");
         let work = Work::Keys(vec![Ask { command: Command::Get { key }, session: None }]);
         let read = router.submit([(Target::Group(group), work)], Mode::Here);
         let (_ticket, write) = submit(&router);
         // As if both were with the replica.
         router.0.borrow_mut().outgoing.clear();
-        publish(crate::raft::Role::Follower, NodeId(2));
+        led_by(&router, Some(NodeId(2)));
         std::thread::sleep(std::time::Duration::from_millis(150));
         router.0.borrow_mut().sweep();
         let left = Vec::from_iter(router.0.borrow().flights.iter().map(|(id, it)| (*id, it.asked)));
@@ -297,14 +180,7 @@ fn a_read_does_not_stay_with_a_replica_here_that_has_lost_the_lead() {
 fn on_the_cluster_port_a_unit_waits_for_a_leader_and_is_told_where_it_is() {
     actix_rt::System::new().block_on(async {
         let (router, group, own) = (router(), GroupId(3), NodeId(1));
-        assert!(router.routing().is_none(), "it has looked at what is shared");
-        let board = Arc::new(Board::default());
-        let led_by = |leader: Option<NodeId>| {
-            let is_own = leader == Some(own);
-            let role = if is_own { crate::raft::Role::Leader } else { crate::raft::Role::Follower };
-            board.publish(Lead { group, role, leader, term: crate::ids::Term(1) });
-        };
-        router.0.borrow_mut().boards.insert(group, board.clone());
+        let led_by = |leader| led_by(&router, leader);
         let submit = || {
             let work = Work::Keys(vec![append(&Bytes::from_static(b"v"))]);
             let ticket = router.submit([(Target::Group(group), work)], Mode::Here);
