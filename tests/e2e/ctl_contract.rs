@@ -1,6 +1,7 @@
 //! What `eraftctl` promises to scripts: exit codes, JSON, deadlines.
 
 use std::net::UdpSocket;
+use std::process::Command;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
@@ -121,6 +122,33 @@ fn an_endpoint_with_its_certificates_is_as_good_as_a_folder() {
         ctl::run(&["--endpoint", &cluster.plain(2), "--certs", &certs, "put", "ctl:end", "v"]);
     assert!(output.status.success(), "{}", outside::text(&output));
     assert_eq!(cluster.client(1).line("GET ctl:end").text(), "v");
+}
+
+#[test]
+fn a_folder_that_gives_way_to_the_environment_is_not_passed_over_in_silence() {
+    let cluster = Cluster::shared();
+    let said = |args: &[&str]| {
+        let mut command = Command::new(ctl::PROGRAM);
+        command.env("ERAFT_ENDPOINT", cluster.plain(2)).env("ERAFT_CERTS", certs_of(&cluster));
+        let output = outside::run(command.args(args), Duration::from_secs(30));
+        assert!(output.status.success(), "{}", outside::text(&output));
+        String::from_utf8_lossy(&output.stderr).into_owned()
+    };
+    assert_eq!(said(&["query"]), "");
+    for args in [["--dir", "trial", "query"], ["query", "--dir", "trial"]] {
+        assert!(said(&args).contains("--dir is not used"), "{args:?}");
+    }
+}
+
+#[test]
+fn a_node_that_was_not_asked_is_not_given_up() {
+    let cluster = Cluster::shared();
+    let deaf = UdpSocket::bind("127.0.0.1:0").expect("a socket");
+    let (address, certs) = (deaf.local_addr().expect("an address").to_string(), certs_of(&cluster));
+    let output =
+        ctl::run(&["--endpoint", &address, "--certs", &certs, "recover", "1", "--node", "3"]);
+    let said = outside::text(&output);
+    assert!(said.contains(&address) && said.contains("name it with --endpoint"), "{said}");
 }
 
 #[test]

@@ -326,8 +326,8 @@ pub(crate) enum Cert {
     },
     /// Signs a certificate with the authority.
     Issue(Issue),
-    /// Says whether a node could use a certificate and its key, and for how many days. Exit code 1:
-    /// no.
+    /// Says whether a certificate and its key can be read and belong together, and for how many
+    /// days they are good. Exit code 1: no.
     Check(Check),
 }
 

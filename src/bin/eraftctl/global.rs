@@ -1,6 +1,8 @@
 //! What every word understands.
 
-use clap::Args;
+use crate::answer::say;
+use clap::parser::ValueSource;
+use clap::{ArgMatches, Args};
 use std::path::PathBuf;
 
 /// What may stand before or behind the command.
@@ -33,4 +35,12 @@ pub(crate) struct Global {
     /// How long the command may take (scan, watch …: each request). 10, with --wait 600.
     #[arg(long, global = true, value_name = "SECONDS")]
     pub(crate) timeout: Option<f64>,
+}
+
+/// Who types `--dir` means that cluster, and may have forgotten what the shell has set.
+pub(crate) fn warn_of_unused_dir(matches: &ArgMatches) {
+    let sources = ["dir", "endpoint"].map(|name| matches.value_source(name));
+    if sources == [Some(ValueSource::CommandLine), Some(ValueSource::EnvVariable)] {
+        say("--dir is not used, since ERAFT_ENDPOINT names a cluster; unset that for the folder");
+    }
 }

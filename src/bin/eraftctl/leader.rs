@@ -134,9 +134,10 @@ pub(crate) fn answered(said: &[Said], node: NodeId) -> Result<(String, &NodeStat
             Err(reason) => reasons.push(reason.as_str()),
         }
     }
-    let more =
-        if reasons.is_empty() { "name it with --endpoint".into() } else { reasons.join("; ") };
-    Err(Trouble::new(format!("node {} did not answer: {more}", node.0)))
+    if said.iter().all(|(endpoint, _)| endpoint.node != Some(node)) {
+        reasons.push("if it was not asked, name it with --endpoint");
+    }
+    Err(Trouble::new(format!("node {} did not answer: {}", node.0, reasons.join("; "))))
 }
 
 /// Who says that it leads, with the highest term, and where it was asked.

@@ -41,7 +41,7 @@ mod words;
 
 use answer::{Answer, Trouble};
 use args::{Arguments, Command, Debug, Leader, Replica};
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches};
 use eraft::client::ClientError;
 use eraft::report::replica::Wished;
 use eraft::shard::Helper;
@@ -60,7 +60,9 @@ const WAITING: Duration = Duration::from_secs(600);
 const GRACE: Duration = Duration::from_millis(300);
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
+    let matches = Arguments::command().get_matches();
+    let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
+    global::warn_of_unused_dir(&matches);
     let trouble_code = if changes_table(&arguments.command) { 1 } else { 2 };
     match run(arguments) {
         Ok(Answer::Yes) => ExitCode::SUCCESS,
@@ -240,7 +242,7 @@ async fn one(reach: &Reach, command: &Command) -> Result<Answer, Trouble> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use clap::CommandFactory;
+    use clap::Parser;
 
     /// A line for each word that has `--wait`.
     const WAITING_WORDS: [&str; 10] = [
