@@ -216,6 +216,11 @@ impl Command {
         }
     }
 
+    /// Whether it has keys of several buckets that must be together.
+    pub(crate) fn spans_buckets(&self) -> bool {
+        self.has_several_keys() && self.buckets().windows(2).any(|two| two[0] != two[1])
+    }
+
     /// Whether it may have keys of several buckets that must be together.
     #[must_use]
     pub fn has_several_keys(&self) -> bool {

@@ -162,7 +162,7 @@ impl Machine {
             }
         }
         let is_taken = self.budget.stage.takes(command);
-        if is_taken && let Err(redirect) = self.queue.admit(command) {
+        if is_taken && let Err(redirect) = self.queue.admit(command, &self.buckets) {
             return Ok(Reply::Redirect(redirect));
         }
         // What only a leader knows is none of a script's business.

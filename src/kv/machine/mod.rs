@@ -10,7 +10,7 @@
 //! | `meta` | the row that says how far all others are |
 //! | `budget` | what one entry may cost |
 //! | `postponing` | the rest of a pipeline that is too much for one entry |
-//! | `queue` | commands that must not overtake one that waits for a bucket |
+//! | `queue` | commands that must not overtake one that misses a bucket |
 //! | `buckets` | how the group stands to each bucket, in which epoch, and how much each holds |
 //! | `draft`, `desk`, `hand`, `trees` | collections: read, in the hand while an entry is applied, and the removal of their nodes |
 //! | `texts` | long strings, in parts |

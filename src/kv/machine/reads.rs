@@ -5,6 +5,7 @@ use super::fault::{Answer, Fault};
 use super::foresight::FORESEEN_COMMANDS;
 use super::layout::due_of;
 use super::lots::Lots;
+use super::queue::keep_order;
 use super::state::Machine;
 use crate::kv::command::Command;
 use crate::kv::reply::{Reply, ReplyError};
@@ -53,8 +54,12 @@ impl Machine {
     ) -> Vec<Reply> {
         self.runaways.begin();
         self.lots.replace(Some(Lots::default()));
-        let replies = self.read_each(rows, commands, now);
+        let commands = commands.into_iter();
+        let mut replies = self.read_each(rows, commands.clone(), now);
         self.lots.take();
+        if replies.iter().any(|reply| matches!(reply, Reply::Redirect(_))) {
+            keep_order(commands, &mut replies, &self.buckets);
+        }
         replies
     }
 

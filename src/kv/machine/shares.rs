@@ -26,6 +26,7 @@ impl Machine {
     pub(super) fn begin_unit(&mut self) {
         self.allow_anew();
         self.sessions.begin_unit();
+        self.queue.begin_unit();
         self.budget.begin_unit(self.runaways.is_late(self.budget.level()));
     }
 

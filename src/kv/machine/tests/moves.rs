@@ -157,6 +157,31 @@ fn nothing_overtakes_a_transaction_that_waits_for_one_of_its_buckets() {
 }
 
 #[test]
+fn behind_a_transaction_of_which_one_bucket_is_gone_its_unit_is_sent_back_and_no_other() {
+    let mut pair = Pair::new();
+    let id = pair.begin(&bucket_ranges("a"));
+    pair.finish(id);
+    let both = |commands: [Command; 2]| Command::Together {
+        watched: Vec::new(),
+        commands: commands.into(),
+    };
+    let unit = [both([set("a", "1"), set("b", "1")]), set("a", "2"), set("b", "2"), set("c", "2")];
+    let mut apply = |level| {
+        let mut entry = EntryBuilder::new(UnixMillis(START)).of_level(level);
+        unit.iter().for_each(|command| entry.push(command, None));
+        entry.begin_unit();
+        entry.push(&set("b", "3"), None);
+        pair.a.apply(&entry.finish())
+    };
+    let sent_back = [moved("a", B, 2), moved("a", B, 2), not_yet("b"), not_yet("c")];
+    assert_eq!(apply(38).split_last(), Some((&Reply::Ok, &sent_back[..])));
+    assert_eq!(apply(37)[2..], [Reply::Ok, Reply::Ok, Reply::Ok]);
+    let read = |unit: &[Command]| pair.a.machine.read_all(&pair.a.rows, unit, UnixMillis(START));
+    assert_eq!(read(&[both([get("a"), get("b")]), get("a"), get("b"), get("c")]), sent_back);
+    assert_eq!(read(&[get("a"), get("b")]), [moved("a", B, 2), bulk("3")]);
+}
+
+#[test]
 fn trees_that_went_while_their_bucket_was_leaving_are_all_removed() {
     let mut pair = Pair::new();
     assert!(bucket_of(b"b") < bucket_of(b"a"));
