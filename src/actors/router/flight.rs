@@ -79,7 +79,7 @@ struct Inner {
     /// Those that wait for long where they were sent: see `rests`.
     resting: BTreeMap<UnitId, Box<Flight>>,
     is_looking: bool,
-    /// The last unit that was to go before the other writes to a group: see `room`.
+    /// The last unit that was to go before the newer writes to a group: see `room`.
     firsts: BTreeMap<GroupId, UnitId>,
     patience: patience::Patience,
     last_unit: u64,
@@ -284,13 +284,7 @@ impl Router {
 
     /// The connection to a peer is gone, and with it what was on its way.
     pub fn disconnected(&self, peer: NodeId) {
-        self.guarded("a lost connection", |inner| {
-            let now = inner.shared.mono();
-            inner.rouse(|flight| flight.was_sent_to(peer));
-            for flight in inner.flights.values_mut().filter(|flight| flight.was_sent_to(peer)) {
-                flight.place = Place::Waiting(now);
-            }
-        });
+        self.guarded("a lost connection", |inner| inner.disconnected(peer, inner.shared.mono()));
         self.schedule_sweep();
     }
 
@@ -331,6 +325,13 @@ impl Inner {
         if let Work::Keys(asks) = work {
             let level = self.level();
             asks.iter_mut().for_each(|ask| ask.command.renew(level));
+        }
+    }
+
+    fn disconnected(&mut self, peer: NodeId, now: MonoMillis) {
+        self.rouse(|flight| flight.was_sent_to(peer));
+        for flight in self.flights.values_mut().filter(|flight| flight.was_sent_to(peer)) {
+            flight.place = Place::Waiting(now);
         }
     }
 

@@ -31,6 +31,22 @@ impl Gather {
 }
 
 impl Sink {
+    /// Whether the unit, or the one of which it is a part, is not to be sent any more.
+    pub(super) fn is_recalled(&self) -> bool {
+        match self {
+            Self::Asker(promise) => promise.is_recalled(),
+            Self::Part(gather, _) => gather.borrow().sink.as_ref().is_some_and(Self::is_recalled),
+        }
+    }
+
+    /// The unit takes longer than units do.
+    pub(super) fn hold_up(&self) {
+        match self {
+            Self::Asker(promise) => promise.hold_up(),
+            Self::Part(gather, _) => gather.borrow().sink.iter().for_each(Self::hold_up),
+        }
+    }
+
     /// Puts the outcome in.
     pub(super) fn settle(self, settled: Settled) {
         let (gather, places) = match self {

@@ -108,6 +108,18 @@ impl Sessions {
         }
     }
 
+    /// A unit that was numbered for this group is sent again: it acknowledges what was answered meanwhile, which may be
+    /// in its way.
+    pub(super) fn acknowledge(&self, group: GroupId, work: &mut Work) {
+        let (Work::Keys(asks), Some(at)) = (work, self.groups.get(&group)) else { return };
+        for request in asks.iter_mut().filter_map(|ask| ask.session.as_mut()) {
+            if let Some(session) = at.sessions.iter().find(|it| it.client == request.client) {
+                // A receipt does not count as unanswered.
+                request.lowest_unanswered = session.lowest_unanswered().min(request.sequence);
+            }
+        }
+    }
+
     /// A unit that was numbered for this group has these replies, which the group keeps.
     pub(super) fn answered(&mut self, group: GroupId, work: &Work, replies: &[Reply]) {
         let (Work::Keys(asks), Some(at)) = (work, self.groups.get_mut(&group)) else { return };

@@ -30,6 +30,11 @@ impl UnitId {
         (u64::from(worker) << Self::WORKER_SHIFT) | (random % (Self::YIELDS / 2))
     }
 
+    /// Whether its router has named it before the other.
+    pub(crate) fn is_older_than(self, other: Self) -> bool {
+        self.0 % Self::YIELDS < other.0 % Self::YIELDS
+    }
+
     /// The name of a unit that may be held back for clients who wait, since none behind it counts on its place. That
     /// is so for a turn of a Redis connection, and not for the writes of a native client, which are a unit each.
     #[must_use]

@@ -46,8 +46,6 @@ impl Inner {
                     return self.pause(answer.unit, Refusal::Busy, now);
                 }
                 if flight.waits_under_its_numbers(&replies, &self.sessions) {
-                    // Only later units can acknowledge what may be in its way.
-                    self.firsts.retain(|_, first| *first != answer.unit);
                     return self.pause(answer.unit, Refusal::Busy, now);
                 }
                 give_back(&flight.work, &mut replies);
@@ -72,6 +70,8 @@ impl Inner {
         if whole {
             self.sessions.withdraw(group, &mut flight.work);
             flight.numbered = None;
+            // One that has not left yet is not counted, and would be carried out under the old numbers.
+            self.outgoing.values_mut().for_each(|units| units.retain(|unit| unit.id != id));
             self.pause(id, Refusal::Busy, now);
             if replies.iter().any(lacks_room) {
                 self.let_go_first(id, group);

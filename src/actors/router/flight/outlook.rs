@@ -1,6 +1,7 @@
 //! What a router knows of the cluster: the table, who owns a bucket, who leads a group. It goes by copies of what
 //! all threads share, which are renewed when that has changed.
 
+use super::redirects::are_apart;
 use super::{Flight, Inner, Router, Target};
 use crate::ids::{Bucket, GroupId, NodeId};
 use crate::limits;
@@ -73,7 +74,8 @@ impl Router {
     /// Whether one group has all these buckets, as far as this node knows.
     #[must_use]
     pub fn are_together(&self, buckets: &[Bucket]) -> bool {
-        !self.fresh().are_apart(buckets)
+        let inner = self.fresh();
+        !are_apart(buckets, |bucket| inner.owner(bucket))
     }
 
     /// The largest value that may be stored, bytes.

@@ -34,8 +34,13 @@ impl Inner {
             _ => return Some(replies),
         };
         let has_copies = self.flights[&id].open > 0;
-        for (ask, reply) in asks.iter().zip(&mut replies) {
-            if elsewhere(reply) && self.are_apart(&ask.command.buckets()) {
+        // Asked once for each bucket: other threads learn of moves meanwhile.
+        let mut owners = BTreeMap::new();
+        let mut owner = |bucket| *owners.entry(bucket).or_insert_with(|| self.owner(bucket));
+        let mut are_linked = false;
+        for (ask, reply) in asks.iter().zip(&mut replies).filter(|(_, reply)| elsewhere(reply)) {
+            are_linked |= ask.command.spans_buckets();
+            if are_apart(&ask.command.buckets(), &mut owner) {
                 *reply = if has_copies && ask.command.is_write() {
                     ReplyError::outcome_unknown(
                         "its keys went to several groups before it was answered",
@@ -53,8 +58,9 @@ impl Inner {
         for (place, reply) in replies.iter().enumerate() {
             let Reply::Redirect(redirect) = reply else { continue };
             let bucket = redirect.bucket();
-            let moved = matches!(redirect, Redirect::Moved { .. });
-            let part = places.entry((self.owner(bucket), moved)).or_insert((bucket, Vec::new()));
+            // Around a command on several buckets, those on one may have been told different things. They wait together.
+            let moved = matches!(redirect, Redirect::Moved { .. }) && !are_linked;
+            let part = places.entry((owner(bucket), moved)).or_insert((bucket, Vec::new()));
             part.1.push(place);
         }
         self.counters.redirected();
@@ -100,12 +106,6 @@ impl Inner {
         None
     }
 
-    /// Whether they belong to several groups: each would send a command on them on to another, for ever.
-    pub(super) fn are_apart(&self, buckets: &[Bucket]) -> bool {
-        let mut groups = buckets.iter().map(|bucket| self.owner(*bucket));
-        groups.next().is_some_and(|first| groups.any(|group| group != first))
-    }
-
     /// Takes to heart where buckets have moved.
     fn learn(&self, replies: &[Reply]) {
         let Some(routing) = &self.routing else { return };
@@ -132,4 +132,10 @@ impl Inner {
             }
         }
     }
+}
+
+/// Whether they belong to several groups: each would send a command on them on to another, for ever.
+pub(super) fn are_apart(buckets: &[Bucket], owner: impl FnMut(Bucket) -> Option<GroupId>) -> bool {
+    let mut groups = buckets.iter().copied().map(owner);
+    groups.next().is_some_and(|first| groups.any(|group| group != first))
 }

@@ -1,8 +1,8 @@
 //! Units for whose replies the sessions of a group have no room.
 //!
 //! A client with large replies sends its next command when it has the last, and that takes the room which it gives
-//! back. A unit that is sent again may come behind it every time. So one that was refused goes first, and other writes
-//! to its group stay here until it has its answer.
+//! back. A unit that is sent again may come behind it every time. So one that was refused goes first, and newer writes
+//! to its group stay here until it has its answer. Older ones go on, or one client could be the first again and again.
 
 use super::{Flight, Inner};
 use crate::actors::router::sessions::Sessions;
@@ -15,7 +15,7 @@ pub(super) fn lacks_room(reply: &Reply) -> bool {
 }
 
 impl Inner {
-    /// A unit that was refused goes before the other writes to its group, unless another does.
+    /// A unit that was refused goes before the newer writes to its group, unless an older one does.
     pub(super) fn let_go_first(&mut self, id: UnitId, group: GroupId) {
         if !self.stands_back(id, group) {
             self.firsts.insert(group, id);
@@ -24,7 +24,7 @@ impl Inner {
 
     /// Whether another unit goes first. One that follows its bucket holds up nobody.
     pub(super) fn stands_back(&self, id: UnitId, group: GroupId) -> bool {
-        let first = self.firsts.get(&group).filter(|first| **first != id);
+        let first = self.firsts.get(&group).filter(|first| first.is_older_than(id));
         first.and_then(|first| self.flights.get(first)).is_some_and(|first| first.redirects == 0)
     }
 }

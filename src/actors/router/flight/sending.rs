@@ -1,6 +1,5 @@
 //! Where a unit goes, and how it leaves: with all others of this turn for the same place.
 
-use super::super::gather::Sink;
 use super::{Destination, Flight, Inner, Mode, Observer, Place, RETRY_MILLIS, Target, not_done};
 use crate::actors::group::event::{Event, ReplyTo};
 use crate::actors::mailbox::Undelivered;
@@ -44,7 +43,7 @@ impl Inner {
             self.flights.get_mut(&id).expect("just seen").mode = Mode::Anywhere;
         }
         let flight = &self.flights[&id];
-        if matches!(&flight.sink, Sink::Asker(promise) if promise.is_recalled()) {
+        if flight.sink.is_recalled() {
             return self.expire(id);
         }
         let group = self.group(flight.target);
@@ -110,6 +109,8 @@ impl Inner {
             let replies_max = limits.unwrap_or_default().session_replies_max;
             self.sessions.number(group, &mut flight.work, time, replies_max);
             flight.numbered = Some(group);
+        } else if let Some(numbered) = flight.numbered {
+            self.sessions.acknowledge(numbered, &mut flight.work);
         }
         (flight.place, flight.observer) = (Place::Sent(destination, now), observer);
         flight.deadline.0 += std::mem::take(&mut flight.held_up);
@@ -126,8 +127,7 @@ impl Inner {
         self.flush_scheduled = false;
         let now = self.shared.mono();
         for (destination, mut units) in std::mem::take(&mut self.outgoing) {
-            // What has settled since, perhaps as "not done", must not leave any more.
-            units.retain(|unit| self.flights.contains_key(&unit.id));
+            self.drop_settled(&mut units);
             if units.is_empty() {
                 continue;
             }
@@ -168,6 +168,11 @@ impl Inner {
                 }
             }
         }
+    }
+
+    /// What has settled since it was put into a batch, perhaps as "not done", must not leave any more.
+    pub(super) fn drop_settled(&self, units: &mut Vec<Unit>) {
+        units.retain(|unit| self.flights.contains_key(&unit.id));
     }
 
     /// Units as they go to a peer. The replicas here are witnesses of its reads, and are asked anew for each frame.

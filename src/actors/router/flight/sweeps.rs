@@ -90,8 +90,12 @@ impl Drop for Sweeping {
 
 impl Inner {
     pub(super) fn sweep(&mut self) {
+        self.look_through(self.shared.mono());
+        self.flush();
+    }
+
+    pub(super) fn look_through(&mut self, now: MonoMillis) {
         self.refresh();
-        let now = self.shared.mono();
         let gap = now.since(std::mem::replace(&mut self.swept_at, now));
         if gap > HELD_UP_MILLIS {
             self.put_off(gap);
@@ -104,11 +108,8 @@ impl Inner {
                 late.push(*id);
                 continue;
             }
-            if let Sink::Asker(promise) = &flight.sink
-                && !flight.is_read
-                && flight.has_waited(SLOW_MILLIS, now)
-            {
-                promise.hold_up();
+            if !flight.is_read && flight.has_waited(SLOW_MILLIS, now) {
+                flight.sink.hold_up();
             }
             let extra = extra_millis(&flight.work, flight.bytes) + flight.held_up;
             let is_overdue = |at, patience| now.since(at) > patience + extra;
@@ -158,8 +159,10 @@ impl Inner {
             self.expire(id);
         }
         for id in due {
-            self.counters.retried();
             self.send(id, now);
+            if self.flights.get(&id).is_some_and(|it| matches!(it.place, Place::Sent(..))) {
+                self.counters.retried();
+            }
         }
         let receipts = self.sessions.receipts(self.clock(now), now);
         // Nobody waits for them: replies also expire.
@@ -168,7 +171,6 @@ impl Inner {
             let id = self.name();
             self.admit(id, Target::Group(group), work, Mode::Anywhere, Sink::Asker(promise), now);
         }
-        self.flush();
     }
 
     /// The wait for the answer of a peer has ended, one way or the other.

@@ -1,7 +1,7 @@
 //! Writes that are forwarded under numbers: refused, sent on, and sent again.
 
 use super::*;
-use crate::ids::Bucket;
+use crate::ids::{Bucket, Epoch};
 use crate::kv::Redirect;
 
 fn refused() -> Outcome {
@@ -41,6 +41,34 @@ fn a_write_that_found_no_room_goes_before_the_others() {
         assert_eq!(sent(), [true, false, false]);
         router.answered(vec![Answer { unit: first.1, outcome: Outcome::Done(vec![Reply::Ok]) }]);
         assert_eq!(sent(), [true, true]);
+    });
+}
+
+#[test]
+fn an_older_write_does_not_stand_back() {
+    actix_rt::System::new().block_on(async {
+        let router = router();
+        let [older, first, newer] = [(); 3].map(|()| submit(&router).1);
+        let mut inner = router.0.borrow_mut();
+        inner.let_go_first(first, GroupId(3));
+        let stands_back = |unit: UnitId| inner.stands_back(unit, GroupId(3));
+        assert_eq!([older, older.yielding(), newer].map(stands_back), [false, false, true]);
+    });
+}
+
+#[test]
+fn a_copy_does_not_leave_under_numbers_that_were_taken_back() {
+    actix_rt::System::new().block_on(async {
+        let router = router();
+        let (_ticket, unit) = submit(&router);
+        forward(&router, unit);
+        forward(&router, unit);
+        led_by(&router, Some(NodeId(3)));
+        let sent_on = Outcome::NotDone(Refusal::NotLeader(Some(NodeId(3))));
+        router.answered([sent_on, refused()].map(|outcome| Answer { unit, outcome }).into());
+        let inner = router.0.borrow();
+        assert_eq!(inner.flights[&unit].numbered, None);
+        assert_eq!(inner.outgoing[&Destination::Peer(NodeId(3))], []);
     });
 }
 
@@ -100,6 +128,35 @@ fn what_another_copy_may_still_do_is_not_called_not_done() {
             let Outcome::Done(replies) = &ticket.await[0].outcome else { panic!("no replies") };
             assert!(matches!(&replies[..], [Reply::Ok, Reply::Error(it)] if it.code == "UNKNOWN"));
         }
+    });
+}
+
+#[test]
+fn what_stands_behind_a_command_on_several_buckets_is_sent_on_with_it() {
+    actix_rt::System::new().block_on(async {
+        let router = router();
+        let command = Command::Words(crate::kv::Words::of_line("SMOVE a k member"));
+        let work = Work::Keys(vec![Ask { command, session: None }, append(&Bytes::new())]);
+        let _ticket = router.submit([(Target::Group(GroupId(3)), work)], Mode::Anywhere);
+        let unit = UnitId(router.0.borrow().last_unit);
+        let moved = Redirect::Moved { bucket: Bucket(1), to: GroupId(2), epoch: Epoch(2) };
+        let outcome = Outcome::Done(vec![Reply::Redirect(moved), MOVING]);
+        router.answered(vec![Answer { unit, outcome }]);
+        assert!(router.0.borrow().flights.keys().eq([&unit]));
+    });
+}
+
+#[test]
+fn a_part_is_not_sent_any_more_when_its_client_has_given_up() {
+    actix_rt::System::new().block_on(async {
+        let router = router();
+        let (ticket, _) = answered_pair(&router, 1, [Reply::Ok, MOVING]);
+        let settled = ticket.until(std::future::ready(()));
+        let settled = tokio::time::timeout(limits::REQUEST_TIMEOUT / 2, settled).await;
+        let Outcome::Done(replies) = &settled.expect("it is recalled")[0].outcome else { panic!() };
+        assert!(
+            matches!(&replies[..], [Reply::Ok, Reply::Error(it)] if it.text.ends_with("(not done)"))
+        );
     });
 }
 
