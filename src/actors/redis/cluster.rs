@@ -19,9 +19,17 @@ const ON_ITS_WAY: Duration = Duration::from_millis(1_500);
 /// Between two looks whether it has arrived.
 const LOOK: Duration = Duration::from_millis(5);
 
+/// How some commands that came together have waited for their buckets. Their waits must not add up: those before them
+/// are not sent meanwhile, or not answered, and their client would repeat them.
+#[derive(Default)]
+pub(super) struct Waits {
+    has_paused: bool,
+    was_in_vain: bool,
+}
+
 /// On the cluster port: where to ask for this bucket, if not here. While its group has no leader it is
 /// asked for here, and waits.
-async fn redirect(router: &Router, bucket: Bucket) -> Option<ReplyError> {
+async fn redirect(router: &Router, bucket: Bucket, waits: &mut Waits) -> Option<ReplyError> {
     let begun = Instant::now();
     loop {
         if router.leads(bucket) {
@@ -30,7 +38,8 @@ async fn redirect(router: &Router, bucket: Bucket) -> Option<ReplyError> {
         if !is_on_its_way(router, bucket) {
             break;
         }
-        if begun.elapsed() >= ON_ITS_WAY {
+        waits.was_in_vain |= begun.elapsed() >= ON_ITS_WAY;
+        if waits.was_in_vain {
             return Some(ReplyError::not_done("the bucket is on its way to another group"));
         }
         tokio::time::sleep(LOOK).await;
@@ -48,8 +57,12 @@ async fn redirect(router: &Router, bucket: Bucket) -> Option<ReplyError> {
 }
 
 /// Where to ask for this bucket, if not at the port to which the caller has come.
-pub(super) async fn elsewhere(caller: &Caller, bucket: Bucket) -> Option<ReplyError> {
-    if caller.is_on_cluster_port() { redirect(&caller.router, bucket).await } else { None }
+pub(super) async fn elsewhere(
+    caller: &Caller,
+    bucket: Bucket,
+    waits: &mut Waits,
+) -> Option<ReplyError> {
+    if caller.is_on_cluster_port() { redirect(&caller.router, bucket, waits).await } else { None }
 }
 
 /// Whether CLUSTER SLOTS may name this node as a replica of the bucket: it has one of any group of its leader.
@@ -109,11 +122,11 @@ fn moved_to(bucket: Bucket, cluster_port: &str) -> ReplyError {
 
 /// On the cluster port: what a client is told whose command came when its bucket had just moved. If that
 /// is here again, it asks here again.
-pub(super) async fn moved(router: &Router, moved: Redirect) -> ReplyError {
-    if !matches!(moved, Redirect::Moved { .. }) {
+pub(super) async fn moved(router: &Router, moved: Redirect, waits: &mut Waits) -> ReplyError {
+    if !matches!(moved, Redirect::Moved { .. }) && !std::mem::replace(&mut waits.has_paused, true) {
         tokio::time::sleep(LOOK).await;
     }
-    let elsewhere = redirect(router, moved.bucket()).await;
+    let elsewhere = redirect(router, moved.bucket(), waits).await;
     elsewhere.unwrap_or_else(|| led_by(router, moved.bucket(), router.shared().node))
 }
 
@@ -219,7 +232,7 @@ pub(super) fn replicas(view: &ClusterView, id: &[u8]) -> Reply {
 
 /// CLUSTER COUNTKEYSINSLOT and GETKEYSINSLOT.
 pub(super) async fn ask_about(caller: &Caller, bucket: Bucket, command: Command) -> Reply {
-    if let Some(error) = elsewhere(caller, bucket).await {
+    if let Some(error) = elsewhere(caller, bucket, &mut Waits::default()).await {
         return error.into();
     }
     let work = Work::Keys(vec![Ask { command, session: None }]);
@@ -236,6 +249,20 @@ pub(super) async fn ask_about(caller: &Caller, bucket: Bucket, command: Command)
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn commands_that_came_together_pause_once_for_a_bucket_that_is_not_there_yet() {
+        actix_rt::System::new().block_on(async {
+            let router = Router::new(std::sync::Arc::new(Shared::new(NodeId(1))), 0, 7);
+            let mut waits = Waits::default();
+            let pauses = [(); 2].map(|()| {
+                let told = moved(&router, Redirect::NotYet { bucket: Bucket(1) }, &mut waits);
+                let context = &mut std::task::Context::from_waker(std::task::Waker::noop());
+                std::pin::pin!(told).poll(context).is_pending()
+            });
+            assert_eq!(pauses, [true, false]);
+        });
+    }
 
     #[test]
     fn clients_are_sent_on_in_the_words_of_redis() {

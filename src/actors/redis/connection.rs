@@ -17,6 +17,7 @@ mod transactions;
 mod waits;
 
 use super::caller::Caller;
+use super::cluster::Waits;
 use super::held::Held;
 use super::lateness::Lateness;
 use super::output::Output;
@@ -60,6 +61,7 @@ struct Batch {
     pending: Few<Pending>,
     /// Those whose replies may be of any size, by their places.
     long: Vec<(usize, Words)>,
+    waits: Waits,
 }
 
 impl Batch {
@@ -76,6 +78,7 @@ impl Batch {
             rounds,
             pending,
             long,
+            waits: Waits::default(),
         }
     }
 }

@@ -81,7 +81,7 @@ pub(super) struct Turn {
     /// Values asked for, and how many may be.
     values: usize,
     values_max: usize,
-    /// A group has two units: nothing may be added.
+    /// Nothing may be added, as when a group has two units.
     sealed: bool,
     /// It has reads that may turn out to be too large, and are repeated then.
     is_brief: bool,
@@ -192,6 +192,10 @@ impl Turn {
         let Some(target) = self.routed(router, || target_of(router, bucket)) else {
             return Err(command);
         };
+        // A bucket of it may have been heard to move since it was checked. What follows would go there ahead of it.
+        self.sealed = self.units.is_empty()
+            && command.has_several_keys()
+            && !router.are_together(&command.buckets());
         // It would not be repeated, and so might see less than a read before it that is.
         let lags = self.is_brief
             && matches!(command, Command::Together { .. })

@@ -58,7 +58,7 @@ impl Connection {
         if !is_observed
             && !is_forwarded
             && !stays
-            && let Some(error) = cluster::elsewhere(&self.caller, bucket).await
+            && let Some(error) = cluster::elsewhere(&self.caller, bucket, &mut batch.waits).await
         {
             batch.turn.ready(error.into());
             return Ok(());

@@ -143,7 +143,9 @@ impl Connection {
             let Some(redirect) = bring(&mut fetched, version, output).await? else { return Ok(()) };
             // Its bucket is on its way to another group.
             if mode == Mode::Here || began.elapsed() >= MOVING_FOR {
-                let error = cluster::moved(&self.caller.router, redirect).await;
+                let error =
+                    cluster::moved(&self.caller.router, redirect, &mut cluster::Waits::default())
+                        .await;
                 return output.reply(error.into(), version).await;
             }
             tokio::time::sleep(LOOK).await;

@@ -32,9 +32,10 @@ impl Turn {
         if !self.origins.is_empty() {
             self.left = answers.into_vec();
         }
+        let mut waits = cluster::Waits::default();
         for reply in &mut replies {
             if let Reply::Redirect(redirect) = *reply {
-                *reply = Box::pin(cluster::moved(router, redirect)).await.into();
+                *reply = Box::pin(cluster::moved(router, redirect, &mut waits)).await.into();
             }
         }
         replies

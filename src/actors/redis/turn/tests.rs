@@ -58,6 +58,21 @@ fn a_turn_ends_when_a_bucket_is_heard_to_have_moved() {
 }
 
 #[test]
+fn nothing_follows_a_command_whose_buckets_have_been_heard_to_be_apart() {
+    let (router, table) = (router(), Table::found(&local_plan(1, 2)).unwrap());
+    let [a, b] = [b"a", b"b"].map(|key| crate::shard::bucket_of(key));
+    let is_followed = || {
+        let mut turn = turn();
+        turn.data(&router, a, Command::Words(crate::kv::Words::of_line("SMOVE a b member")))
+            .unwrap();
+        turn.data(&router, b, append(1)).is_ok()
+    };
+    assert!(is_followed());
+    router.shared().finding.hints.learn(b, GroupId(2), Epoch(9), &table);
+    assert!(!is_followed());
+}
+
+#[test]
 fn a_large_split_takes_a_turn_of_its_own() {
     let (router, mut turn) = (router(), turn());
     turn.data(&router, Bucket(1), append(1)).unwrap();
