@@ -49,6 +49,12 @@ impl Open<'_> {
             Verdict::Done(reply) => results[self.place] = Some(Ok(reply)),
             // True of this attempt; an earlier one may have got further.
             Verdict::Never(ClientError::NotDone(reason)) => self.give_up(&reason, results),
+            // A node says so without asking for its session, when a bucket has moved since.
+            Verdict::Never(ClientError::Rejected(error))
+                if error.code == "CROSSSLOT" && self.maybe_done && self.command.is_write() =>
+            {
+                self.give_up(&error.to_string(), results);
+            }
             Verdict::Never(error) => results[self.place] = Some(Err(error)),
         }
         false
@@ -96,4 +102,25 @@ pub(super) fn receipts<'a>(written: Vec<(usize, Bytes)>, results: &Results) -> V
     let keys = BTreeMap::from_iter(large.map(|(_, key)| (bucket_of(&key), key)));
     let receipt = |key| Command::SetRange { key, offset: 0, value: Bytes::new() };
     keys.into_values().enumerate().map(|(place, key)| Open::new(place, receipt(key))).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kv::{ReplyError, Words};
+
+    #[test]
+    fn a_write_that_may_be_done_is_not_called_refused_because_its_keys_are_apart_by_now() {
+        let settled = |maybe_done| {
+            let command = Command::Words(Words::of_line("SMOVE a b member"));
+            let (mut open, mut results) = (Open { maybe_done, ..Open::new(0, command) }, [None]);
+            open.stays_open(
+                Verdict::Never(ClientError::Rejected(ReplyError::torn())),
+                &mut results,
+            );
+            results[0].take().expect("it is settled")
+        };
+        assert!(matches!(settled(false), Err(ClientError::Rejected(_))));
+        assert!(matches!(settled(true), Err(ClientError::OutcomeUnknown(_))));
+    }
 }
