@@ -52,6 +52,8 @@ pub use entry::{
 pub use eval::{Digest, Eval, Prepared, SCRIPT_BYTES_MAX, ScriptCommand};
 pub use events::{EventClasses, Interest, KeyEvent, Notices};
 pub use hash::{HASH_BITS, key_hash};
+#[cfg(test)]
+pub(crate) use machine::tests::moves::shifting::Shifting;
 pub use machine::{
     ApplyError, Cut, DamagedRow, FLUSHED_MAX, FORESEEN_COMMANDS, Finding, Genesis, Machine,
     MachineStats, Moment, OpenError, POSTPONING_LEVEL, PageError, Programs, Rehearsal, Saved,

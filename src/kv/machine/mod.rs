@@ -83,7 +83,7 @@ mod strings;
 mod swap;
 mod sweep;
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 mod texts;
 mod trees;
 mod watches;

@@ -20,7 +20,7 @@ mod long;
 mod model;
 mod move_chaos;
 mod move_drive;
-mod moves;
+pub(crate) mod moves;
 mod notices;
 mod order;
 mod postponing;

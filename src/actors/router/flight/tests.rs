@@ -1,5 +1,6 @@
 //! Tests of the router, with nobody at the other end.
 
+mod chaos;
 mod numbers;
 
 use super::sending::LEADERLESS_MILLIS;

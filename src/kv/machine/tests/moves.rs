@@ -2,6 +2,7 @@
 
 mod belongings;
 mod mishaps;
+pub(crate) mod shifting;
 
 use super::{Replica, START, bulk, del, get, pttl, set, set_for, words};
 use crate::ids::{Bucket, Epoch, GroupId};
