@@ -1,6 +1,7 @@
 //! The commands that a connection has taken at one time: each is admitted, understood, and put on its way.
 
 use super::{Batch, Connection, Inlet, Pending};
+use crate::actors::redis::cluster::Waits;
 use crate::actors::redis::output::Output;
 use crate::actors::redis::transaction::failing;
 use crate::actors::redis::turn::Few;
@@ -167,6 +168,7 @@ impl Connection {
                 let reply = Box::pin(self.wait(batch, words, asked, inlet, output)).await?;
                 // To wait is not to be slow.
                 batch.start = Instant::now();
+                batch.waits = Waits::default();
                 batch.turn.ready(reply);
             }
             Ok(Parsed::Data(script)) if is_traced => {
