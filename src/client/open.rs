@@ -4,7 +4,7 @@ use super::attempt::Verdict;
 use super::error::ClientError;
 use super::numbers::Numbered;
 use crate::codec;
-use crate::kv::{Command, Reply};
+use crate::kv::{Command, Reply, ReplyError};
 use crate::limits::{PIPELINE_COMMANDS_MAX, SESSION_BYTES_MAX, UNIT_BYTES_MAX};
 use crate::net::message::{AdminRequest, Ask};
 use crate::shard::bucket_of;
@@ -51,7 +51,7 @@ impl Open<'_> {
             Verdict::Never(ClientError::NotDone(reason)) => self.give_up(&reason, results),
             // A node says so without asking for its session, when a bucket has moved since.
             Verdict::Never(ClientError::Rejected(error))
-                if error.code == "CROSSSLOT" && self.maybe_done && self.command.is_write() =>
+                if error == ReplyError::torn() && self.maybe_done && self.command.is_write() =>
             {
                 self.give_up(&error.to_string(), results);
             }
@@ -107,7 +107,7 @@ pub(super) fn receipts<'a>(written: Vec<(usize, Bytes)>, results: &Results) -> V
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::kv::{ReplyError, Words};
+    use crate::kv::Words;
 
     #[test]
     fn a_write_that_may_be_done_is_not_called_refused_because_its_keys_are_apart_by_now() {
