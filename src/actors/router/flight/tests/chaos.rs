@@ -270,7 +270,8 @@ fn whatever_happens_a_write_is_done_once_in_its_place_and_as_its_client_was_told
         large: chance.pick(&[0, 100, 600]),
     };
     let all = Vec::from_iter(runs(weather));
-    for code in ["UNKNOWN", "TRYAGAIN"] {
+    // The last comes of moves alone.
+    for code in ["UNKNOWN", "TRYAGAIN", "CROSSSLOT"] {
         assert!(all.iter().any(|seen| seen.errors.iter().any(|it| it.code == code)), "no {code}");
     }
 }
@@ -288,6 +289,7 @@ fn large_replies_elections_and_broken_links_alone_let_no_write_fail() {
     };
     for Seen { errors, longest_millis } in runs(weather) {
         assert_eq!(errors, []);
+        assert!(longest_millis > 0, "no pipeline was answered");
         assert!(longest_millis < 5_000, "one has waited for {longest_millis} ms");
     }
 }
