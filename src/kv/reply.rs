@@ -79,7 +79,8 @@ pub enum Redirect {
         /// epoch is right.
         epoch: Epoch,
     },
-    /// It is on its way here: ask again in a moment, and its owner of before meanwhile.
+    /// It is on its way here: ask again in a moment, and its owner of before meanwhile. Also said of one that is here,
+    /// to a command that must not overtake another.
     NotYet {
         /// The bucket.
         bucket: Bucket,

@@ -13,14 +13,14 @@ use std::collections::BTreeSet;
 /// From this feature level on, all commands of the entry on the buckets of one that waits are sent back.
 const QUEUE_LEVEL: u32 = 12;
 /// From this one on it is the rest of its unit instead, and also if a bucket is gone.
-const UNIT_LEVEL: u32 = 38;
+const REST_LEVEL: u32 = 38;
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     /// The rest of the present unit is sent back.
     is_closed: bool,
-    /// Below [`UNIT_LEVEL`].
+    /// Below [`REST_LEVEL`].
     waiting: BTreeSet<Bucket>,
 }
 
@@ -31,7 +31,7 @@ impl Queue {
 
     /// A command was sent back.
     pub(super) fn note(&mut self, command: &Command, why: Redirect, level: u32) {
-        if level >= UNIT_LEVEL {
+        if level >= REST_LEVEL {
             self.is_closed |= command.spans_buckets();
         } else if level >= QUEUE_LEVEL
             && !matches!(why, Redirect::Moved { .. })
@@ -69,7 +69,7 @@ pub(super) fn keep_order<'a>(
         if let Err(redirect) = queue.admit(command, buckets) {
             *reply = Reply::Redirect(redirect);
         } else if let Reply::Redirect(why) = *reply {
-            queue.note(command, why, UNIT_LEVEL);
+            queue.note(command, why, REST_LEVEL);
         }
     }
 }

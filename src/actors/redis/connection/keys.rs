@@ -2,7 +2,7 @@
 //!
 //! They come from `commands`, leave by `turn` for the router, and are answered in `replies`. On the cluster port a
 //! command must not be carried out behind one on its group that was sent away: so a client stays only for groups that
-//! have served it, and for keys that it watches.
+//! have served it, and for keys that it watches. That does not hold of a bucket that moves to a group led here.
 //!
 //! What names no key is taken at any node, as in Redis Cluster: redis-py follows no MOVED within a transaction.
 

@@ -94,6 +94,7 @@ impl Inner {
         self.flush();
     }
 
+    /// Gives up what is late, and puts what is due into the outgoing batches.
     pub(super) fn look_through(&mut self, now: MonoMillis) {
         self.refresh();
         let gap = now.since(std::mem::replace(&mut self.swept_at, now));
