@@ -2,7 +2,7 @@
 //!
 //! fjall 3.1.13 sets one of its workers aside for flushing, and that worker spins on the queue for
 //! as long as another one compacts: measured, a whole core beside the one that does the work. So
-//! fjall gets one worker and a strategy that never finds anything to do ([`idle_strategy`]), which
+//! fjall gets one worker and a strategy that never merges anything ([`idle_strategy`]), which
 //! leaves it the flushing, and this thread calls the tree's compaction with the real strategy until
 //! there is nothing left to do. Between the steps it reads the guides to the tables that it has made (`guided.rs`).
 //!
@@ -277,7 +277,7 @@ impl Worker<'_> {
     fn step(&mut self) -> lsm_tree::Result<Next> {
         let room = self.tables.free_bytes().saturating_sub(KEPT_BYTES);
         let has_room = self.tables.step_bytes() <= room;
-        if has_room && self.tables.compact()? {
+        if has_room && self.tables.compact(room)? {
             self.say_full(false);
             return Ok(Next::Step);
         }

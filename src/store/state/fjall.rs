@@ -26,7 +26,7 @@ use super::guided::GuidedRuns;
 use super::journal::{self, JournalCut};
 use super::key;
 use super::layers::merged;
-use super::opening::{await_flushes, check_journal, open_behind};
+use super::opening::{self, await_flushes, open_behind};
 use super::options::FjallOptions;
 use super::pace::Pacer;
 use super::packed::pack;
@@ -107,7 +107,7 @@ impl FjallStore {
     /// # Errors
     /// When it is in use, cannot be read, or is damaged beyond the end of its journal.
     pub fn open(dir: &Path, options: &FjallOptions) -> Result<Self, OpenError> {
-        let journal_cut = check_journal(dir)?;
+        let journal_cut = opening::check(dir)?;
         if let Some(cut) = &journal_cut {
             tracing::warn!(
                 ?cut,
@@ -416,7 +416,9 @@ impl StateStore for FjallStore {
 
     fn persist(&self) -> Result<(), StateError> {
         // Sealed journals were synced when they were sealed, tables when they were written.
-        self.database.persist(PersistMode::SyncData).map_err(fatal)
+        self.database.persist(PersistMode::SyncData).map_err(fatal)?;
+        // fjall's thread syncs the same descriptor, and Linux tells only the first who asks of an error.
+        self.database.persist(PersistMode::Buffer).map_err(fatal)
     }
 
     fn view(&self) -> Box<dyn StateView> {

@@ -36,6 +36,7 @@ mod index;
 mod journal;
 mod key;
 mod layers;
+mod manifests;
 mod model;
 mod opening;
 mod options;

@@ -4,6 +4,7 @@
 use super::compact::idle_strategy;
 use super::filter::{Brake, FilterFactory};
 use super::journal::{self, JournalCut};
+use super::manifests;
 use super::options::FjallOptions;
 use super::partitions;
 use super::store::OpenError;
@@ -41,8 +42,8 @@ fn lock(dir: &Path) -> Result<Option<File>, OpenError> {
     }
 }
 
-/// Checks the folder and its journal under that lock.
-pub(super) fn check_journal(dir: &Path) -> Result<Option<JournalCut>, OpenError> {
+/// Checks the folder, its lists of tables and its journal under that lock.
+pub(super) fn check(dir: &Path) -> Result<Option<JournalCut>, OpenError> {
     let io = |source| OpenError::Io { dir: dir.to_path_buf(), source };
     let Some(_lock) = lock(dir)? else { return Ok(None) };
     match unfinished::clear(dir).map_err(io)? {
@@ -51,6 +52,9 @@ pub(super) fn check_journal(dir: &Path) -> Result<Option<JournalCut>, OpenError>
             return Err(damaged(dir, "its file `version` is gone".to_string()));
         }
         false => {}
+    }
+    if let Some(reason) = manifests::damage(dir).map_err(io)? {
+        return Err(damaged(dir, reason));
     }
     journal::check(dir)
         .map_err(|error| io(std::io::Error::new(error.source.kind(), error.to_string())))

@@ -369,3 +369,58 @@ fn a_few_large_values_among_many_small_ones_give_their_room_back() {
     });
     assert!(after < before / 3, "{before} bytes, then {after}");
 }
+
+#[test]
+fn writes_go_on_among_tables_that_are_larger_than_compaction_makes_them() {
+    let dir = tempfile::tempdir().expect("a folder");
+    let open = |table_bytes| {
+        let (memtable_bytes, level0_runs_max) = (128 << 10, 6);
+        let options =
+            FjallOptions { memtable_bytes, table_bytes, level0_runs_max, ..Default::default() };
+        FjallStore::open(dir.path(), &options).expect("opens")
+    };
+    let fill = |store: FjallStore, seed, batches| {
+        let mut chance = Chance::seeded(seed);
+        for _ in 0..batches {
+            let mut batch = Batch::new();
+            for _ in 0..40 {
+                let value: Bytes = (0..256).flat_map(|_| chance.next().to_be_bytes()).collect();
+                batch.put(chance.next().to_be_bytes().to_vec(), value);
+            }
+            batch.set_applied(GroupId(1), Index(1));
+            store.write(&[Arc::new(batch)]).expect("writes");
+        }
+    };
+    fill(open(128 << 10), 1, 60);
+    // As after a start with less memory.
+    let (store, (done, is_done)) = (open(8 << 10), std::sync::mpsc::channel());
+    std::thread::spawn(move || done.send(fill(store, 2, 60)));
+    is_done.recv_timeout(Duration::from_secs(120)).expect("level 0 is merged");
+}
+
+#[test]
+fn a_damaged_list_of_tables_is_refused_and_costs_no_table() {
+    let (dir, mut model) = (tempfile::tempdir().expect("a folder"), Model::new());
+    write(&open(dir.path()), MANY, &mut Chance::seeded(1), &mut model);
+    let is_refused = || {
+        matches!(FjallStore::open(dir.path(), &Default::default()), Err(OpenError::Damaged { .. }))
+    };
+    for keyspace in ["keyspaces/0", "keyspaces/1"].map(|it| dir.path().join(it)) {
+        let current = std::fs::read(keyspace.join("current")).unwrap();
+        let list = format!("v{}", u64::from_le_bytes(*current.first_chunk().unwrap()));
+        for file in [keyspace.join(list), keyspace.join("current")] {
+            let whole = std::fs::read(&file).unwrap();
+            // The last byte of `current` names the kind of checksum, of which there is one.
+            for at in 0..whole.len() - usize::from(whole == current) {
+                let mut damaged = whole.clone();
+                damaged[at] ^= 1;
+                std::fs::write(&file, damaged).unwrap();
+                assert!(is_refused(), "{file:?} at {at}");
+            }
+            std::fs::remove_file(&file).unwrap();
+            assert!(is_refused(), "without {file:?}");
+            std::fs::write(&file, whole).unwrap();
+        }
+    }
+    check(&*open(dir.path()).view(), &model);
+}
