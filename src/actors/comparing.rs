@@ -46,8 +46,7 @@ fn read(
     name: u64,
     rows: &Viewed,
 ) -> Result<Option<StateDigest>, String> {
-    let machine = Machine::open(source.group, source.rows, rows);
-    let machine = machine.map_err(|error| error.to_string())?.ok_or("there is no state")?;
+    let machine = source.state(Machine::open(source.group, source.rows, rows))?;
     let mut pace = Pace::new(Manner::COMPARING);
     let digest = machine.digest(rows, &mut |_| {
         !pace.rest() || shared.comparisons.get(source.group, name) == Comparison::Reading

@@ -226,8 +226,9 @@ impl Reading {
     /// Reads all of it; whether it was told whole.
     fn read(&self, source: Source, wanted: &Wanted, view: Box<dyn StateView>) -> bool {
         let rows = Viewed::new(view);
-        let mut machine = match Machine::open_to_read(source.group, source.rows, &rows) {
-            Ok(Some(machine)) if !rows.has_failed() => machine,
+        let opened = Machine::open_to_read(source.group, source.rows, &rows);
+        let mut machine = match source.state(opened) {
+            Ok(machine) if !rows.has_failed() => machine,
             _ => return false,
         };
         machine.set_ahead(source.ahead);
@@ -314,8 +315,13 @@ mod tests {
     use crate::time::UnixMillis;
     use std::sync::mpsc::{Receiver, channel};
 
-    const SOURCE: Source =
-        Source { group: GroupId(1), rows: RowGeneration(1), now: UnixMillis(1_000), ahead: 0 };
+    const SOURCE: Source = Source {
+        group: GroupId(1),
+        rows: RowGeneration(1),
+        now: UnixMillis(1_000),
+        ahead: 0,
+        applied: Index(1),
+    };
     const ASKER: (ReplyTo, UnitId) = (ReplyTo::Worker(0), UnitId(7));
 
     fn words(line: &[&str]) -> Words {

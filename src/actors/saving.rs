@@ -46,8 +46,7 @@ fn read(
     rows: &Viewed,
 ) -> Result<Option<SavedPiece>, String> {
     let Ok(plan) = reader.plan.recv_timeout(PATIENCE) else { return Ok(None) };
-    let machine = Machine::open_to_read(source.group, source.rows, rows);
-    let machine = machine.map_err(|error| error.to_string())?.ok_or("there is no state")?;
+    let machine = source.state(Machine::open_to_read(source.group, source.rows, rows))?;
     let (mut pace, mut goes_on) = (Pace::new(Manner::SAVING), false);
     let saved = machine.save(rows, plan.ahead, &plan.known, &mut |bytes, cut| {
         pace.rest();

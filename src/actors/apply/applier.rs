@@ -113,7 +113,8 @@ struct Hosted {
 impl Hosted {
     fn source(&self, group: GroupId, now: UnixMillis) -> Source {
         let ahead = self.machine.as_ref().map_or(0, Machine::ahead);
-        Source { group, rows: self.rows, now, ahead }
+        let applied = self.machine.as_ref().map_or(Index(u64::MAX), Machine::index);
+        Source { group, rows: self.rows, now, ahead, applied }
     }
 
     fn control(&self) -> Control {
@@ -383,32 +384,31 @@ impl<S: ApplySink> Applier<S> {
             .and_then(Result::ok);
         let applied = guarded(|| machine.apply(overlay, entry.index, payload));
         let moment = machine.take_moment();
-        let failure = match applied {
-            Ok(Ok(replies)) => match overlay.take_error() {
-                None => {
-                    if let Some(changed) = changed {
-                        hosted.membership = changed.membership;
-                        set_control(group, &hosted.control(), overlay);
-                    }
-                    overlay.set_applied(group, entry.index);
-                    hosted.dirty = true;
-                    hosted.news = true;
-                    hosted.waiting.came(routes);
-                    self.touch(group);
-                    self.entries += 1;
-                    self.commands += replies.len() as u64;
-                    self.end_notices(group, is_own);
-                    self.route(replies, routes);
-                    self.note_said(group, is_own, routes);
-                    if let Some(moment) = moment {
-                        self.view_for(group, entry.index, moment);
-                    }
-                    return true;
+        // Whatever has come of the entry: the overlay is also that of other groups.
+        let failure = match (overlay.take_error(), applied) {
+            (Some(error), _) => Failure::Other(error.to_string()),
+            (None, Ok(Ok(replies))) => {
+                if let Some(changed) = changed {
+                    hosted.membership = changed.membership;
+                    set_control(group, &hosted.control(), overlay);
                 }
-                Some(error) => Failure::Other(error.to_string()),
-            },
-            Ok(Err(failure)) => failure,
-            Err(panicked) => Failure::Other(panicked.0),
+                overlay.set_applied(group, entry.index);
+                hosted.dirty = true;
+                hosted.news = true;
+                hosted.waiting.came(routes);
+                self.touch(group);
+                self.entries += 1;
+                self.commands += replies.len() as u64;
+                self.end_notices(group, is_own);
+                self.route(replies, routes);
+                self.note_said(group, is_own, routes);
+                if let Some(moment) = moment {
+                    self.view_for(group, entry.index, moment);
+                }
+                return true;
+            }
+            (None, Ok(Err(failure))) => failure,
+            (None, Err(panicked)) => Failure::Other(panicked.0),
         };
         self.answers.extend(routes.iter().map(Route::unknown));
         self.fail(group, generation, failure.at(entry.index));

@@ -5,7 +5,7 @@ use crate::actors::group::event::{Applied, ApplyItem, Call, ConfirmedRead, Reply
 use crate::actors::snapshots::View;
 use crate::ids::{Bucket, Epoch, Generation, GroupId, Index};
 use crate::kv::migration::Moves;
-use crate::kv::{Genesis, Interest, Moment, Notices, Programs};
+use crate::kv::{Genesis, Interest, Machine, Moment, Notices, OpenError, Programs};
 use crate::limits::BUCKETS;
 use crate::net::message::{Answer, UnitId, Wanted};
 use crate::raft::{Membership, SnapshotMeta};
@@ -237,6 +237,22 @@ pub struct Source {
     pub now: UnixMillis,
     /// The group's time is so many milliseconds ahead of the nodes' clocks.
     pub ahead: i64,
+    /// What was applied when the view was asked for.
+    pub applied: Index,
+}
+
+impl Source {
+    /// The state that was opened in its view.
+    ///
+    /// # Errors
+    /// If there is none, or an older one: a state that fails before the view is taken loses its newest rows.
+    pub fn state(&self, opened: Result<Option<Machine>, OpenError>) -> Result<Machine, String> {
+        let machine = opened.map_err(|error| error.to_string())?.ok_or("there is no state")?;
+        if machine.applied() < self.applied {
+            return Err("the replica has failed meanwhile: see the node's log".into());
+        }
+        Ok(machine)
+    }
 }
 
 /// Where the apply thread's results go. Must not block.

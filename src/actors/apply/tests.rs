@@ -3,19 +3,23 @@
 mod expiry;
 mod publishing;
 mod turns;
+mod views;
 mod waits;
 
 use super::{
-    Applier, ApplyCommand, ApplySink, Birth, Failure, Holdings, Live, Opened, Publication, Stats,
+    Applier, ApplyCommand, ApplySink, Birth, Failure, Holdings, Live, OnView, Opened, Publication,
+    Source, Stats,
 };
 use crate::actors::group::event::{Applied, ApplyItem, Call, ConfirmedRead, ReplyTo, Route};
 use crate::ids::{Bucket, Epoch, Generation, GroupId, Index, NodeId, Term};
-use crate::kv::{Command as Keys, EntryBuilder, Genesis, Reply};
-use crate::net::message::{Answer, Ask, Outcome, Refusal, UnitId, Work};
+use crate::kv::{Command as Keys, EntryBuilder, Genesis, Reply, Words};
+use crate::net::message::{Answer, Ask, Outcome, Refusal, UnitId, Wanted, Work};
 use crate::raft::{ChangeKind, Entry, EntryKind, Membership, MembershipChange, SnapshotMeta};
 use crate::rows::{RowGeneration, generation_prefix, meta_key};
 use crate::shard::{Actual, BucketRange, Owner, Table, local_plan};
-use crate::store::state::{BatchNumber, Command, Flaky, ModelStore, Overlay, StateStore};
+use crate::store::state::{
+    BatchNumber, Command, Flaky, ModelStore, Overlay, StateStore, StateView,
+};
 use crate::time::{MonoMillis, UnixMillis};
 use bytes::Bytes;
 use std::collections::VecDeque;
@@ -36,6 +40,7 @@ struct Heard {
     commands: VecDeque<Command>,
     publications: Vec<Publication>,
     slowed_millis: u64,
+    views: Vec<(Source, Box<dyn StateView>)>,
 }
 
 #[derive(Clone, Default)]
@@ -77,6 +82,11 @@ impl ApplySink for Ear {
     }
 
     fn pump(&mut self) {}
+
+    fn piece(&mut self, _: (ReplyTo, UnitId), source: Source, _: Wanted) -> Option<OnView> {
+        let heard = self.0.clone();
+        Some(Box::new(move |view| heard.lock().unwrap().views.push((source, view))))
+    }
 
     fn slowed(&mut self, millis: u64) {
         self.0.lock().unwrap().slowed_millis += millis;
@@ -133,6 +143,7 @@ impl Bench {
                 self.store.write(&[batch]).unwrap();
                 done();
             }
+            Some(Command::View { reply }) => reply(self.store.view()),
             Some(_) => {}
             None => return false,
         }
@@ -240,6 +251,30 @@ fn a_state_that_fails_forgets_the_membership_with_the_rest() {
     store.broken.store(false, Relaxed);
     let opened = bench.open(ONE).unwrap();
     assert_eq!((opened.applied.index, opened.membership), (Index(0), born));
+}
+
+#[test]
+fn a_node_of_a_tree_that_cannot_be_read_fails_its_own_group_alone() {
+    let words = |index, line: &str| {
+        vec![ApplyItem::Entries(vec![entry(index, &[Keys::Words(Words::of_line(line))])])]
+    };
+    let store = Arc::new(Flaky::default());
+    let mut bench = Bench::on(store.clone());
+    bench.open(ONE).unwrap();
+    bench.work(ONE, words(1, &format!("RPUSH l{}", " element".repeat(20_000))));
+    bench.settle();
+    let mut bench = Bench::on(store.clone());
+    [ONE, TWO].into_iter().for_each(|group| drop(bench.open(group).unwrap()));
+    bench.work(ONE, words(2, "RPUSH l last"));
+    store.broken.store(true, Relaxed);
+    bench.work(ONE, words(3, "LSET l 10000 x"));
+    store.broken.store(false, Relaxed);
+    bench.work(TWO, vec![ApplyItem::Entries(vec![set(1, "a")])]);
+    let failed = &bench.ear.0.lock().unwrap().failed;
+    assert!(
+        matches!(&failed[..], [(ONE, why)] if why.to_string().contains("bad sector")),
+        "{failed:?}"
+    );
 }
 
 /// An entry that gives so many keys this value, of a kilobyte.
