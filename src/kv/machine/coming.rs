@@ -226,7 +226,8 @@ impl Machine {
         // Before the hand-off nobody waits, so the copy does. After it somebody does: then the table may
         // grow beyond its limits, by what one catching-up holds.
         let has_room = || {
-            self.sessions.have_room_for(pieces(), &self.meta.session_limits, self.budget.level())
+            let (time, bounds) = (self.meta.time, &self.meta.session_limits);
+            self.sessions.have_room_for(pieces(), time, bounds, self.budget.level())
         };
         if !frozen && pieces().next().is_some() && !has_room() {
             return Err(MoveRefusal::NoRoom);

@@ -35,7 +35,10 @@ impl Machine {
             MoveRecord::Accept { id, handoff } => self.accept(id, handoff),
             MoveRecord::Discard { id } => self.discard(id),
             MoveRecord::Close { id } => self.close(id),
-            MoveRecord::Recovered { era } => self.end_lost_moves(era),
+            MoveRecord::Recovered { era } => {
+                self.watches.recovered(self.budget.level());
+                self.end_lost_moves(era)
+            }
         };
         Ok(step.unwrap_or_else(MoveReply::Refused))
     }

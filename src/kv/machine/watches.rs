@@ -35,6 +35,8 @@ const DUE_LEVEL: u32 = 13;
 pub(super) const PASSING_LEVEL: u32 = 21;
 /// From this one on a key that has expired is removed before it is watched: the sweep would change it afterwards.
 const SWEPT_LEVEL: u32 = 24;
+/// From this one on a recovery forgets all watches.
+const RECOVERY_LEVEL: u32 = 39;
 
 /// See the module's first lines. Moments are counted: each watch and each change is a later one.
 #[derive(Debug, Default)]
@@ -133,6 +135,16 @@ impl Watches {
     /// An entry begins.
     pub(super) fn begin(&mut self, time: UnixMillis, level: u32) {
         self.floor = if level >= 4 { time.0 << MOMENT_BITS } else { 0 };
+    }
+
+    /// Entries are lost. A client may have watched a value that one of them wrote, and no row here knows of a change.
+    pub(super) fn recovered(&mut self, level: u32) {
+        if level >= RECOVERY_LEVEL {
+            self.dirty.extend(self.rows.drain(..).map(|(place, _)| place));
+            self.by_age.clear();
+            // As in a replica that is opened without any row.
+            (self.now, self.bytes) = (0, 0);
+        }
     }
 
     fn pass(&mut self) -> u64 {

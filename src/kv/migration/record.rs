@@ -82,7 +82,8 @@ pub enum MoveRecord {
         id: MoveId,
     },
     /// *Source.* The group goes on from one replica, and may have lost entries of which destinations have copies: all
-    /// moves are over that are not handed off, also those that it has never heard of. From feature level 35 on.
+    /// moves are over that are not handed off, also those that it has never heard of. From feature level 35 on;
+    /// from 39 on watches end too.
     Recovered {
         /// The number of the era that begins.
         era: u32,

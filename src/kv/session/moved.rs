@@ -6,10 +6,13 @@
 //! needed does no harm, forgetting some would.
 
 use super::room::FAIR_LEVEL;
-use super::{Kept, Sessions, kept_bytes};
+use super::{Kept, Session, Sessions, kept_bytes};
 use crate::kv::migration::{MovedReply, MovedSession, Ranges};
 use crate::kv::session::SessionLimits;
 use crate::time::UnixMillis;
+
+/// From this feature level on pieces need room only for what they add.
+const ADDED_LEVEL: u32 = 39;
 
 impl Sessions {
     /// What is remembered of the first client behind this place, as far as it concerns these buckets:
@@ -70,12 +73,14 @@ impl Sessions {
     pub(in crate::kv) fn have_room_for<'a>(
         &self,
         pieces: impl IntoIterator<Item = &'a MovedSession>,
+        time: UnixMillis,
         bounds: &SessionLimits,
         level: u32,
     ) -> bool {
         let (mut sessions, mut bytes) = (self.sessions.len() as u64, self.bytes);
-        let mut last = None;
-        for piece in pieces {
+        let (mut last, is_exact) = (None, level >= ADDED_LEVEL);
+        // A source without writes keeps what has expired.
+        for piece in pieces.into_iter().filter(|piece| !is_exact || piece.expires > time) {
             let known = self.sessions.get(&piece.client);
             if last.replace(piece.client) != Some(piece.client) {
                 sessions += u64::from(known.is_none());
@@ -84,12 +89,19 @@ impl Sessions {
                     bytes = bytes.saturating_sub(session.replies.without_those_below(piece.low).1);
                 }
             }
-            let is_new =
-                |kept: &&MovedReply| known.is_none_or(|s| s.replies.get(kept.sequence).is_none());
+            let is_new = |kept: &&MovedReply| {
+                let is_acknowledged = |it: &Session| is_exact && kept.sequence < it.low;
+                known.is_none_or(|it| {
+                    !is_acknowledged(it) && it.replies.get(kept.sequence).is_none()
+                })
+            };
             let added = piece.replies.iter().filter(is_new);
             bytes += added.map(|kept| kept_bytes(&kept.reply) as u64).sum::<u64>();
         }
-        sessions <= bounds.sessions && bytes <= bounds.bytes
+        // The table may be beyond its bounds already.
+        let fits = |after, before, bound| after <= bound || is_exact && after <= before;
+        fits(sessions, self.sessions.len() as u64, bounds.sessions)
+            && fits(bytes, self.bytes, bounds.bytes)
     }
 
     /// Takes in what another group remembers of a client.
@@ -115,6 +127,7 @@ mod tests {
     use crate::shard::LEVEL_NEWEST;
 
     const LIMITS: SessionLimits = SessionLimits { sessions: 3, replies: 100, bytes: 10_000 };
+    const NOW: UnixMillis = UnixMillis(5);
 
     fn filled() -> Sessions {
         let mut sessions = Sessions::default();
@@ -142,7 +155,7 @@ mod tests {
         let (mut copy, mut behind, mut pieces) = (Sessions::default(), None, 0);
         while let Some((piece, place)) = sessions.next_piece(behind, &ranges, bytes_max) {
             assert!(Some(place) > behind && pieces < 10);
-            copy.take_in(&piece, UnixMillis(5), LEVEL_NEWEST);
+            copy.take_in(&piece, NOW, LEVEL_NEWEST);
             behind = Some(place);
             pieces += 1;
         }
@@ -171,17 +184,17 @@ mod tests {
             expires: UnixMillis(200),
             replies: vec![MovedReply { sequence: 4, bucket: Bucket(9), reply: Reply::Ok }],
         };
-        sessions.take_in(&piece, UnixMillis(5), LEVEL_NEWEST);
+        sessions.take_in(&piece, NOW, LEVEL_NEWEST);
         assert_eq!(sessions.sessions[&1].replies.iter().map(|it| it.0).collect::<Vec<_>>(), [3, 4]);
         let late = MovedSession { low: 1, ..piece.clone() };
         let late = MovedSession {
             replies: vec![MovedReply { sequence: 1, ..late.replies[0].clone() }],
             ..late
         };
-        sessions.take_in(&late, UnixMillis(5), LEVEL_NEWEST);
+        sessions.take_in(&late, NOW, LEVEL_NEWEST);
         assert_eq!(sessions.sessions[&1].replies.iter().map(|it| it.0).collect::<Vec<_>>(), [3, 4]);
-        let over = MovedSession { client: 77, expires: UnixMillis(5), ..piece };
-        sessions.take_in(&over, UnixMillis(5), LEVEL_NEWEST);
+        let over = MovedSession { client: 77, expires: NOW, ..piece };
+        sessions.take_in(&over, NOW, LEVEL_NEWEST);
         assert!(!sessions.sessions.contains_key(&77));
     }
 
@@ -194,13 +207,34 @@ mod tests {
             expires: UnixMillis(200),
             replies: vec![MovedReply { sequence: 9, bucket: Bucket(9), reply: Reply::Ok }],
         };
-        assert!(sessions.have_room_for([&piece(1), &piece(2)], &LIMITS, LEVEL_NEWEST));
-        assert!(!sessions.have_room_for([&piece(3)], &LIMITS, LEVEL_NEWEST), "a fourth client");
+        assert!(sessions.have_room_for([&piece(1), &piece(2)], NOW, &LIMITS, LEVEL_NEWEST));
+        assert!(
+            !sessions.have_room_for([&piece(3)], NOW, &LIMITS, LEVEL_NEWEST),
+            "a fourth client"
+        );
         let small = SessionLimits { bytes: sessions.bytes + 50, ..LIMITS };
-        assert!(sessions.have_room_for([&piece(1)], &small, LEVEL_NEWEST));
-        assert!(!sessions.have_room_for([&piece(1), &piece(2)], &small, LEVEL_NEWEST));
+        assert!(sessions.have_room_for([&piece(1)], NOW, &small, LEVEL_NEWEST));
+        assert!(!sessions.have_room_for([&piece(1), &piece(2)], NOW, &small, LEVEL_NEWEST));
         let later = MovedSession { low: 9, ..piece(1) };
-        let has_room = |level| sessions.have_room_for([&later, &piece(2)], &small, level);
+        let has_room = |level| sessions.have_room_for([&later, &piece(2)], NOW, &small, level);
         assert!(has_room(FAIR_LEVEL) && !has_room(FAIR_LEVEL - 1));
+    }
+
+    #[test]
+    fn what_adds_nothing_gets_into_a_table_that_is_more_than_full() {
+        let mut sessions = filled();
+        let reply = MovedReply { sequence: 9, bucket: Bucket(9), reply: Reply::Ok };
+        let new =
+            MovedSession { client: 1, low: 1, expires: UnixMillis(200), replies: vec![reply] };
+        let empty = MovedSession { replies: Vec::new(), ..new.clone() };
+        sessions.take_in(&MovedSession { client: 2, low: 10, ..empty.clone() }, NOW, LEVEL_NEWEST);
+        let acknowledged = MovedSession { client: 2, ..new.clone() };
+        let expired = MovedSession { client: 3, expires: NOW, ..new.clone() };
+        let full = SessionLimits { sessions: 1, bytes: 1, ..LIMITS };
+        let has_room = |piece, level| sessions.have_room_for([piece], NOW, &full, level);
+        for piece in [&empty, &acknowledged, &expired] {
+            assert!(has_room(piece, ADDED_LEVEL) && !has_room(piece, ADDED_LEVEL - 1), "{piece:?}");
+        }
+        assert!(!has_room(&new, ADDED_LEVEL));
     }
 }

@@ -3,7 +3,7 @@
 use super::alike::watch;
 use super::moves::{begin, bucket_ranges, copy_all, hand_off};
 use super::runaways::together;
-use super::{Replica, b, parsed, set, words};
+use super::{GENERATION, Replica, b, parsed, set, words};
 use crate::ids::GroupId;
 use crate::kv::migration::MoveRecord;
 use crate::kv::{Command, EntryBuilder, Reply};
@@ -81,4 +81,27 @@ fn a_flush_changes_watches_alike_on_a_replica_that_was_opened_since() {
         replica.dump()
     };
     assert!(after_flush(true) == after_flush(false));
+}
+
+#[test]
+fn a_key_whose_value_is_lost_in_a_recovery_has_changed() {
+    let is_noticed = |level| {
+        let mut lost = Replica::new();
+        watch(&mut lost, "k");
+        let mut survivor = lost.copied(GENERATION);
+        lost.time += 5;
+        lost.run(set("k", "lost"));
+        let exec = watch(&mut lost, "k");
+        let mut entry = EntryBuilder::new(UnixMillis(0)).of_level(level);
+        entry.push_move(&MoveRecord::Recovered { era: 1 });
+        survivor.apply(&entry.finish());
+        let mut reopened = survivor.copied(GENERATION);
+        let again = Command::Watch { keys: vec![b("other")] };
+        assert_eq!(survivor.run_at(level, &again), reopened.run_at(level, &again));
+        survivor.time += 60_000;
+        // Nor does the watch of another client revive it.
+        watch(&mut survivor, "k");
+        survivor.run_at(level, &exec) == Reply::NilArray
+    };
+    assert!(is_noticed(39) && !is_noticed(38));
 }
