@@ -73,6 +73,19 @@ fn the_patterns_of_scans_count_in_a_transaction() {
 }
 
 #[test]
+fn a_watch_with_a_key_that_is_too_long_leaves_no_transaction_unguarded() {
+    let cluster = Cluster::start_plain(gate::little());
+    let mut client = cluster.client(1);
+    let refusal = client.command(&["WATCH", "k", &"x".repeat(32 * 1024 + 1)]);
+    assert!(refusal.text().contains("key is larger"), "{refusal}");
+    for outcome in ["EXECABORT", "[+OK]"] {
+        says(&mut client, "MULTI", "+OK");
+        says(&mut client, "SET k v", "+QUEUED");
+        says(&mut client, "EXEC", outcome);
+    }
+}
+
+#[test]
 fn the_limit_is_raised_while_the_cluster_runs() {
     const MOST: usize = 8 * LIMIT;
     // Three nodes take seconds of processor time for such a value, and a request has ten.

@@ -1,5 +1,6 @@
 //! What a connection queues between MULTI and EXEC.
 
+use crate::database::stored;
 use crate::ids::Bucket;
 use crate::kv::acl::Rights;
 use crate::kv::parse::{ConnectionCommand, Parsed, Resolved, ServerCommand, Split};
@@ -145,6 +146,13 @@ impl Transaction {
     /// WATCH has failed in a way in which it does not in Redis, so its client may not look at the reply.
     pub(super) fn miss_watch(&mut self, keys: Vec<Bytes>) {
         self.missed.extend(keys.into_iter().filter(|key| !self.watched.contains_key(key)));
+    }
+
+    /// WATCH of these words was not sent to any group.
+    pub(super) fn refuse_watch(&mut self, database: u8, keys: &[Bytes], why: &ReplyError) {
+        if why.code == "CLUSTERDOWN" || exceeded::is_of_words(&why.text) {
+            self.miss_watch(keys.iter().map(|key| stored(database, key)).collect());
+        }
     }
 
     pub(super) fn watched_buckets(&self) -> &BTreeSet<Bucket> {

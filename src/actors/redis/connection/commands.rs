@@ -8,7 +8,6 @@ use crate::actors::redis::turn::Few;
 use crate::actors::redis::{keyspace, sentinel, server};
 use crate::actors::rounds::{self, Round};
 use crate::actors::{busy_poll, cycles};
-use crate::database::stored;
 use crate::kv::parse::{
     ClientCommand, ConnectionCommand, Parsed, Resolved, ServerCommand, parse_at_port, put_in_order,
     resolve,
@@ -54,11 +53,6 @@ impl Connection {
             let database = self.database();
             let admitted = admitted.map_err(|error| match found.map(|found| found.command.id) {
                 Some(Name::Exec) => self.transaction.abort(&error),
-                Some(Name::Watch) if error.code == "CLUSTERDOWN" => {
-                    let keys = words[1..].iter().map(|key| stored(database, key));
-                    self.transaction.miss_watch(keys.collect());
-                    error
-                }
                 _ => error,
             });
             let parsed =
@@ -66,6 +60,10 @@ impl Connection {
             let parsed = match parsed {
                 Ok(Parsed::Publish(news)) => {
                     Ok(self.with_write(&news, &batch).map_or(Parsed::Publish(news), Parsed::Data))
+                }
+                Err(error) if found.is_some_and(|found| found.command.id == Name::Watch) => {
+                    self.transaction.refuse_watch(database, &words[1..], &error);
+                    Err(error)
                 }
                 parsed => parsed,
             };
