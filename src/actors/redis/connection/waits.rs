@@ -19,7 +19,7 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 /// Before it is asked again after an error.
 const PAUSE: Duration = Duration::from_millis(100);
-/// The leader ends a wait in time, but a new one begins it anew: so much later it is ended here.
+/// The leader ends a wait in time. For want of one it is ended here, so much later.
 const OVERDUE: Duration = Duration::from_millis(100);
 /// A clock that is so near to what most nodes take for the time is right, milliseconds.
 const CLOCK_NOISE_MILLIS: u64 = 250;
@@ -45,12 +45,15 @@ impl Connection {
         loop {
             if may_find && blocked.as_ref().is_none_or(Blocked::pause) {
                 self.flush(batch, output).await?;
+                // This sends nothing yet, but may wait for a slot that moves.
+                let mut alone = Batch::new(batch.start, &self.value_size, 1);
+                self.data(&mut alone, Command::Words(words.clone()), output).await?;
                 let is_late = blocked.is_some() || batch.arrived.elapsed() > HALF_CLOSED;
                 if entry.is_killed() || is_late && output.has_gone().await {
                     output.write().await?;
                     return Err(io::ErrorKind::ConnectionAborted.into());
                 }
-                let reply = self.attempt(batch.start, name.take(), &words, output).await?;
+                let reply = self.attempt(alone, name.take(), output).await;
                 if reply.is_too_large() {
                     // With the ids that stand for `$`.
                     let long = Command::Words(words).as_long_read(self.caller.router.level());
@@ -153,13 +156,10 @@ impl Connection {
     /// when its client goes, or is killed.
     async fn attempt<S: AsyncRead + AsyncWrite + Unpin>(
         &mut self,
-        start: Instant,
+        mut alone: Batch,
         name: Option<UnitId>,
-        words: &Words,
         output: &mut Output<'_, S>,
-    ) -> io::Result<Reply> {
-        let mut alone = Batch::new(start, &self.value_size, 1);
-        self.data(&mut alone, Command::Words(words.clone()), output).await?;
+    ) -> Reply {
         let recall = alone.turn.attempt(name);
         let mut replies = std::pin::pin!(self.finish(&mut alone.turn, 0, std::future::pending()));
         let replies = tokio::select! {
@@ -170,7 +170,7 @@ impl Connection {
                 replies.await
             }
         };
-        Ok(replies.into_iter().next().unwrap_or(Reply::Nil))
+        replies.into_iter().next().unwrap_or(Reply::Nil)
     }
 
     /// The time by which those who wait are ordered. What is known of other clocks is late by the way that it came,

@@ -1,6 +1,9 @@
 //! Where a unit goes, and how it leaves: with all others of this turn for the same place.
 
-use super::{Destination, Flight, Inner, Mode, Observer, Place, RETRY_MILLIS, Target, not_done};
+use super::{
+    Destination, Flight, Inner, Mode, Observer, Place, RETRY_MILLIS, Target, not_done,
+    timeout_millis,
+};
 use crate::actors::group::event::{Event, ReplyTo};
 use crate::actors::mailbox::Undelivered;
 use crate::actors::peers::frames_of;
@@ -116,9 +119,14 @@ impl Inner {
         flight.deadline.0 += std::mem::take(&mut flight.held_up);
         flight.asked = asked;
         let mut unit = Unit { id, group, work: flight.work.clone() };
-        if let (Work::Await(wait), Destination::Through(_)) = (&mut unit.work, destination) {
-            // The node in between remembers who asked for as long as a request may take.
-            wait.millis = wait.millis.min(super::timeout_millis() / 2);
+        if let Work::Await(wait) = &mut unit.work {
+            // A new leader counts from the beginning, and would keep a place that is given up here.
+            wait.millis =
+                wait.millis.min(flight.deadline.since(now).saturating_sub(timeout_millis()));
+            if let Destination::Through(_) = destination {
+                // The node in between remembers who asked for as long as a request may take.
+                wait.millis = wait.millis.min(timeout_millis() / 2);
+            }
         }
         self.outgoing.entry(destination).or_default().push(unit);
     }

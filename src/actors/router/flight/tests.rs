@@ -336,3 +336,22 @@ fn who_waits_is_looked_after_between_two_leaders_and_sent_again_when_its_way_is_
         assert!(rests_after(timeout_millis() + 1), "the leader itself keeps it");
     });
 }
+
+#[test]
+fn a_new_leader_keeps_who_waits_for_the_rest_of_the_time() {
+    actix_rt::System::new().block_on(async {
+        let router = router();
+        let command = Command::Words(crate::kv::Words::of_line("BLPOP k 0"));
+        let rest = router.wait_for(command, UnixMillis(0), u64::MAX, Mode::Anywhere);
+        led_by(&router, Some(NodeId(2)));
+        let (unit, mut inner) = (rest.sequel().prelude(), router.0.borrow_mut());
+        let flight = inner.flights.get_mut(&unit).unwrap();
+        flight.target = Target::Group(GroupId(3));
+        let begun = flight.deadline.0 - timeout_millis() - 60_000;
+        for (after, left) in [(0, 60_000), (40_000, 20_000), (65_000, 0)] {
+            inner.send(unit, MonoMillis(begun + after));
+            let sent = inner.outgoing.pop_first().expect("it is to leave").1.remove(0).work;
+            assert!(matches!(&sent, Work::Await(wait) if wait.millis == left), "{sent:?}");
+        }
+    });
+}
