@@ -1,4 +1,4 @@
-//! A node whose log was damaged: it says so, serves nothing wrong, the others go on with all the data,
+//! A node whose log or state was damaged: it says so, serves nothing wrong, the others go on with all the data,
 //! and its replicas begin anew. What damage does to each byte of a log is tested in `store/wal`; here it is whole processes.
 
 use std::fs;
@@ -6,13 +6,19 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use eraft::ids::GroupId;
+use eraft::rows::{RowGeneration, meta_key};
+use eraft::store::state::{Batch, FjallOptions, FjallStore, StateStore};
+
 use crate::cluster::Cluster;
 use crate::gate;
 use crate::membership::votes_again;
 use crate::nodes::Nodes;
+use crate::outside;
 use crate::recover::{LOST, SURVIVOR, goes_on};
 use crate::reply::Reply;
 use crate::resp::{Client, request};
+use crate::talk::eventually;
 
 const KEYS: usize = 4000;
 /// Values with which the log fits one segment.
@@ -131,6 +137,26 @@ fn a_follower_gets_a_snapshot_for_what_its_leader_cannot_read_back() {
         status.group(1).replicas.iter().any(|it| it.node == follower && it.applied >= commit)
     });
     assert!(cluster.log_of(leader).contains("the peer gets a snapshot in its place"));
+}
+
+#[test]
+fn a_replica_whose_state_cannot_be_opened_is_removed_and_added_anew() {
+    let mut cluster = written(Cluster::start_plain(gate::little()), SMALL);
+    cluster.stop();
+    let state = cluster.folder.join("node-1/data/state");
+    let store = FjallStore::open(&state, &FjallOptions::default()).expect("nobody uses it");
+    let mut damage = Batch::new();
+    damage.put(meta_key(GroupId(1), RowGeneration(1), b"applied"), "what is this".into());
+    store.write(&[damage.into()]).and_then(|()| store.persist()).expect("it writes");
+    drop(store);
+    cluster.start_again();
+    eventually("it is given up", || cluster.log_of(1).contains("given up"));
+    for verb in ["remove", "add"] {
+        let done = cluster.ctl(&["--timeout", "60", "replica", verb, "1", "1", "--wait"]);
+        assert!(done.status.success(), "{}\n{}", outside::text(&done), cluster.node_logs());
+    }
+    votes_again(&cluster, 1);
+    all_is_there(&cluster, 1, SMALL);
 }
 
 fn log_folder(nodes: &Nodes, node: u16) -> PathBuf {

@@ -22,7 +22,7 @@ use crate::actors::apply::Failure;
 use crate::actors::metrics::GroupMetrics;
 use crate::actors::outbox::Outbox;
 use crate::actors::supervision::{Restarts, guarded};
-use crate::ids::{Era, Generation, Index, NodeId};
+use crate::ids::{Era, Generation, Incarnation, Index, NodeId};
 use crate::limits;
 use crate::net::message::{Answer, Outcome, Refusal, Witness};
 use crate::net::seldom::Seldom;
@@ -30,7 +30,9 @@ use crate::raft::{self, Role};
 use crate::rows::RowGeneration;
 use crate::time::{MonoMillis, UnixMillis};
 use actix::prelude::*;
+use std::cell::Cell;
 use std::collections::BTreeMap;
+use std::rc::Rc;
 use std::sync::atomic::Ordering::Relaxed;
 use std::time::Duration;
 
@@ -47,6 +49,8 @@ pub struct GroupActor {
     /// The newest life of rows that a snapshot was ever written to: it may be on its way to the
     /// store still when the driver is built anew.
     pub(super) newest_rows: RowGeneration,
+    /// The disk by which the replica is known, as the last build has found it, also one that failed.
+    found_disk: Rc<Cell<Option<Incarnation>>>,
     last_tick: Option<MonoMillis>,
     /// The Raft clock, while the replica is awake.
     ticking: Option<SpawnHandle>,
@@ -89,6 +93,7 @@ impl GroupActor {
             pause: None,
             effects: Effects::default(),
             newest_rows: RowGeneration(0),
+            found_disk: Rc::default(),
             last_tick: None,
             ticking: None,
             thrift_alarm: None,

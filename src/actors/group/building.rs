@@ -13,6 +13,8 @@ use crate::limits;
 use crate::raft::{self, Raft};
 use crate::rows::RowGeneration;
 use crate::store::wal::{self, RecoveredGroup};
+use std::cell::Cell;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
 
@@ -98,11 +100,16 @@ async fn live(seed: &GroupSeed, generation: Generation) -> Result<Option<Incarna
     }
 }
 
-/// Recovers the log and the state, and puts a driver on top.
-pub(super) async fn build(seed: GroupSeed, generation: Generation) -> Result<Core, BuildError> {
+/// Recovers the log and the state, and puts a driver on top. `found` is told the disk by which the replica is known.
+pub(super) async fn build(
+    seed: GroupSeed,
+    generation: Generation,
+    found: Rc<Cell<Option<Incarnation>>>,
+) -> Result<Core, BuildError> {
     let group = seed.group;
     let identity = live(&seed, generation).await?;
     let disk = identity.unwrap_or(seed.disk);
+    found.set(Some(disk));
     let founders = match identity {
         None => seed.founders.clone(),
         Some(_) => raft::Membership::default(),

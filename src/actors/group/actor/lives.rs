@@ -22,7 +22,7 @@ impl GroupActor {
         }
         self.generation.0 += 1;
         let (seed, generation) = (self.seed.clone(), self.generation);
-        let building = guarded_future(build(seed, generation));
+        let building = guarded_future(build(seed, generation, self.found_disk.clone()));
         let building = building.into_actor(self).map(move |built, actor, context| {
             if actor.generation != generation {
                 return;
@@ -37,7 +37,7 @@ impl GroupActor {
                 }
                 Ok(Err(BuildError::Final(trouble))) => {
                     tracing::error!(group = %actor.seed.group, "the replica cannot start: {trouble}");
-                    actor.seed.board.failed.store(true, Relaxed);
+                    actor.stay_failed();
                 }
                 Ok(Err(BuildError::Again(trouble))) => {
                     actor.died(&format!("it cannot start: {trouble}"), context);
@@ -187,11 +187,20 @@ impl GroupActor {
     /// Until the node restarts: nothing that this one does would help.
     pub(super) fn give_up(&mut self, words: &str) {
         self.pause = None;
-        self.seed.board.failed.store(true, Relaxed);
+        self.stay_failed();
         tracing::error!(
             group = %self.seed.group, restarts = self.restarts.total(),
             "the replica is given up until the node restarts: {words}"
         );
+    }
+
+    fn stay_failed(&self) {
+        self.seed.board.failed.store(true, Relaxed);
+        // Also one that never was up asks to leave when it is removed, and names its disk for that.
+        if let Some(disk) = self.found_disk.get() {
+            self.seed.board.set_disk(disk);
+            self.seed.shared.life.lead_changes.fetch_add(1, Relaxed);
+        }
     }
 
     pub(super) fn leave_service(&mut self, context: &mut Context<Self>) {
