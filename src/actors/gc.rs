@@ -335,7 +335,8 @@ impl Actor for GcWorker {
     type Context = Context<Self>;
 
     fn started(&mut self, context: &mut Self::Context) {
-        self.gc = Gc::default();
+        // Others are told of the room only when it changes.
+        self.gc = Gc { room: self.gc.room, ..Gc::default() };
         context.run_interval_at(beat::next(), DISK_STEP, |worker, context| {
             if let Err(panicked) = guarded(|| worker.look()) {
                 tracing::error!("the GC worker panicked and starts again: {}", panicked.0);
