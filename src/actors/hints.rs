@@ -1,11 +1,13 @@
 //! Where buckets have moved that the config table does not know of yet: told by the groups that gave them
-//! away. Of what is heard about a bucket the highest epoch is right.
+//! away. Of what is heard about a bucket the highest epoch is right; but a group that is recovered may have lost
+//! a hand-off of which it has told.
 
 use crate::ids::{Bucket, Epoch, GroupId};
+use crate::lock::locked;
 use crate::shard::{Actual, Table};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::{Arc, Mutex, PoisonError, RwLock};
 
 /// See the module's first lines. Written by the routers; empty nearly always.
 #[derive(Debug, Default)]
@@ -13,6 +15,8 @@ pub(crate) struct Hints {
     count: AtomicUsize,
     changes: AtomicUsize,
     buckets: RwLock<BTreeMap<Bucket, (Epoch, GroupId)>>,
+    /// The most that a table has had: recoveries of the config group, and those of all groups.
+    recoveries: Mutex<(u32, u64)>,
 }
 
 impl Hints {
@@ -64,14 +68,19 @@ impl Hints {
         table
     }
 
-    /// Forgets what this table knows.
+    /// Forgets what this table knows; and all, if it is the first to know of a recovery. What is true is heard again.
     pub(crate) fn forget(&self, table: &Table) {
+        let eras = table.groups.values().map(|info| u64::from(info.era().number));
+        let recoveries = (table.stamp().recoveries, eras.sum());
+        let mut most = locked(&self.recoveries);
+        let is_recovered = recoveries > *most;
+        *most = recoveries.max(*most);
         if self.count.load(Ordering::Acquire) == 0 {
             return;
         }
         let mut buckets = self.buckets.write().unwrap_or_else(PoisonError::into_inner);
         self.changes.fetch_add(1, Ordering::Release);
-        buckets.retain(|bucket, (epoch, _)| !is_known(table, *bucket, *epoch));
+        buckets.retain(|bucket, (epoch, _)| !is_recovered && !is_known(table, *bucket, *epoch));
         self.count.store(buckets.len(), Ordering::Release);
     }
 }
@@ -83,7 +92,8 @@ fn is_known(table: &Table, bucket: Bucket, epoch: Epoch) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::shard::{BucketRange, Owner, local_plan};
+    use crate::ids::{Era, Incarnation, NodeId};
+    use crate::shard::{BucketRange, Owner, Recovery, local_plan};
 
     fn table() -> Table {
         Table::found(&local_plan(1, 2)).unwrap()
@@ -116,5 +126,21 @@ mod tests {
         assert_eq!(hints.group_of(bucket), Some(GroupId(2)));
         told(later(2));
         assert_eq!(hints.group_of(bucket), None);
+    }
+
+    #[test]
+    fn a_recovery_ends_all_hints_once() {
+        let (before, hints, bucket) = (table(), Hints::default(), Bucket(9));
+        let mut after = before.clone();
+        let (era, disk) = (Era { number: 1, mark: 7 }, Incarnation(1));
+        let info = after.groups.get_mut(&GroupId(1)).unwrap();
+        info.recovery = Some(Recovery { era, node: NodeId(1), disk });
+        // Not all workers look by the same table.
+        for (table, is_kept) in [(&before, true), (&after, false), (&before, true), (&after, true)]
+        {
+            hints.learn(bucket, GroupId(2), Epoch(9), table);
+            hints.forget(table);
+            assert_eq!(hints.group_of(bucket).is_some(), is_kept);
+        }
     }
 }

@@ -9,10 +9,12 @@ use serde_json::Value;
 use crate::cluster::Cluster;
 use crate::ctl;
 use crate::gate;
+use crate::newcomer::{ran, wait_for_table};
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::reply::Reply;
-use crate::talk::eventually;
+use crate::resp::Client;
+use crate::talk::{eventually, until};
 
 /// The one that goes on.
 pub(crate) const SURVIVOR: u16 = 3;
@@ -167,6 +169,32 @@ fn a_move_begins_anew_when_its_source_was_recovered() {
     done(&cluster, &format!("move {slot} 1 --wait"));
     read(&cluster, 1, "{a}after", true);
     assert_eq!(client.line("DBSIZE").integer(), 2 * KEYS as i64);
+}
+
+#[test]
+fn the_config_group_goes_on_from_the_newest_table_before_it_takes_any_change() {
+    let mut cluster = Cluster::start_wide(gate::little(), 4, 4);
+    ran(&cluster, &["--timeout", "60", "replica", "remove", "0", "4", "--wait"]);
+    cluster.kill(SURVIVOR);
+    eventually("the others go on", || {
+        cluster.client(4).line("ACL SETUSER missed on >word").is_ok()
+    });
+    let version = format!("version=v{}", wait_for_table(&cluster, "a table", |_| true)["config"]);
+    eventually("node 4 has that table", || cluster.log_of(4).contains(&version));
+    LOST.into_iter().for_each(|node| cluster.kill(node));
+    cluster.revive(SURVIVOR);
+    let survivor = || until("it runs", || Client::connect(&cluster.plain(SURVIVOR)).ok());
+    let has = |user| survivor().command(&["AUTH", user, "word"]).is_ok();
+    eventually("and tells the survivor", || has("missed"));
+    let mut client = survivor();
+    std::thread::scope(|scope| {
+        scope.spawn(|| {
+            eventually("it is taken", || client.line("ACL SETUSER late on >word").is_ok())
+        });
+        goes_on(&cluster, 0);
+    });
+    eventually("the change is known", || has("late"));
+    assert!(has("missed"), "{}", cluster.node_logs());
 }
 
 /// A cluster that has lost two nodes.

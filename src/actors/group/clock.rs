@@ -64,6 +64,12 @@ impl StampClock {
         self.newest
     }
 
+    /// How far time has gone on under other leaders, if as slowly as it may.
+    pub(super) fn at_least(&self, now: MonoMillis) -> UnixMillis {
+        let idle = self.reached.map_or(0, |reached| now.since(reached));
+        UnixMillis(self.newest.0.saturating_add(idle - idle / CATCH_UP_DIVISOR))
+    }
+
     /// The replica no longer leads: the next lead starts from the voters' clocks again.
     pub(super) fn reset(&mut self) {
         self.stretch = None;
@@ -78,11 +84,8 @@ impl StampClock {
         now: MonoMillis,
     ) -> Option<UnixMillis> {
         let Some((since, began)) = self.stretch else {
-            // The first stamp of a lead may jump: the group may have been idle, or down, for hours. Where
-            // the clocks are behind, time has gone on under the leader before, as slowly as it may.
-            let idle = self.reached.map_or(0, |reached| now.since(reached));
-            let steady = self.newest.0.saturating_add(idle - idle / CATCH_UP_DIVISOR);
-            return Some(self.leap(median?.max(UnixMillis(steady)), now));
+            // The first stamp of a lead may jump: the group may have been idle, or down, for hours.
+            return Some(self.leap(median?.max(self.at_least(now)), now));
         };
         let passed = now.since(since);
         let steady = began.0.saturating_add(passed);

@@ -5,9 +5,10 @@ use super::actor::GroupActor;
 use super::era::{Line, Verdict};
 use super::event::Lead;
 use super::message::{Survivor, token};
-use crate::ids::{Era, NodeId, Term};
+use crate::ids::{Era, GroupId, NodeId, Term};
 use crate::net::message::PeerMessage;
 use crate::raft::Role;
+use crate::shard::{Author, ConfigCommand, ConfigPayload, ConfigRequest, Recovery};
 use crate::store::wal::LogOp;
 use crate::time::MonoMillis;
 use actix::prelude::*;
@@ -22,9 +23,10 @@ impl GroupActor {
         let core = self.core.as_ref()?;
         let status = core.driver.status();
         let era = Era { number: u32::MAX, mark: 0 };
-        let obstacle = core.driver.decree(era).err().map(|error| error.to_string());
+        let now = self.seed.shared.mono();
+        let obstacle = core.driver.decree(era, None, now).err().map(|error| error.to_string());
         let token = token(self.seed.group, &status);
-        let forgetful = core.driver.forgetful(self.seed.shared.mono());
+        let forgetful = core.driver.forgetful(now);
         Some(Survivor { status, stats: self.seed.board.stats(), forgetful, obstacle, token })
     }
 
@@ -46,7 +48,11 @@ impl GroupActor {
             (Some(survivor), _) if survivor.token != seen => {
                 Err("the replica does not stand as it did; look again".to_owned())
             }
-            (Some(_), Some(core)) => core.driver.decree(era).map_err(|error| error.to_string()),
+            (Some(_), Some(core)) => {
+                let told = self.for_table(core.driver.membership().era, era);
+                let decree = core.driver.decree(era, told, self.seed.shared.mono());
+                decree.map_err(|error| error.to_string())
+            }
             _ => Err("the replica is not up".to_owned()),
         };
         let (entries, hard_state) = match decree {
@@ -76,6 +82,20 @@ impl GroupActor {
             let _ = reply.send(written);
         });
         context.spawn(writing);
+    }
+
+    /// What makes the config group go on from the newest table that this node has heard of, and write itself down.
+    fn for_table(&self, from: Era, era: Era) -> Option<ConfigPayload> {
+        let shared = &self.seed.shared;
+        let routing = shared.routing().filter(|_| self.seed.group == GroupId::CONFIG)?;
+        let recovery = Recovery { era, node: shared.node, disk: self.seed.disk };
+        let table = routing.table().encode_with_settings().into();
+        let command = ConfigCommand::RecoverFrom { table, from, recovery };
+        (command.level() <= routing.table().feature_level).then(|| ConfigPayload {
+            // As the only voter would stamp it.
+            time: shared.wall(),
+            requests: vec![ConfigRequest { by: Author::Node(shared.node), command }],
+        })
     }
 
     /// Whether to listen to a peer that speaks from this era.

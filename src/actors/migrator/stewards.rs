@@ -91,17 +91,28 @@ impl Stewards {
     }
 
     /// Ends moves that the table does not want any more and whose destination may never have heard of them.
-    /// After a hand-off that is refused.
+    /// After a hand-off that is refused. And those whose end a recovery has lost.
     fn give_up(&self, boards: &BTreeMap<GroupId, Arc<Board>>, table: &Table) {
-        for (group, board) in boards.iter().filter(|(_, board)| board.leads()) {
-            let desired = |bucket| table.owners.get(bucket).desired;
-            for number in board.holdings().moves.unwanted(table.stamp(), desired) {
-                let id = MoveId { source: *group, number };
+        for (&source, board) in boards.iter().filter(|(_, board)| board.leads()) {
+            let take = |step| {
                 let router = self.router.clone();
                 actix_rt::spawn(async move {
                     // Lost: at the next change of anything.
-                    steps(&router, id.source, vec![MoveRecord::Cancel { id }], Mode::Here).await;
+                    steps(&router, source, vec![step], Mode::Here).await;
                 });
+            };
+            let moves = &board.holdings().moves;
+            for number in moves.unwanted(table.stamp(), |bucket| table.owners.get(bucket).desired) {
+                take(MoveRecord::Cancel { id: MoveId { source, number } });
+            }
+            if board.era().number > 0 {
+                let elsewhere = |bucket| {
+                    let actual = table.owners.get(bucket).actual;
+                    actual.filter(|it| it.group != source).map(|it| it.epoch)
+                };
+                for number in moves.arrived(elsewhere) {
+                    take(MoveRecord::Forget { id: MoveId { source, number } });
+                }
             }
         }
     }

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! data groups   table: who goes on, in which era ─► the replica's log, synced ─► it leads
-//! config group  the replica's log, synced ─► it leads ─► table (the poller tells it)
+//! config group  the replica's log, synced, with an entry for the table ─► it leads
 //! ```
 //! The table is asked first where it can be, because it lets one replica of a group go on and no second. Asked again
 //! after a crash half way, the recovery that the table knows is carried on.

@@ -114,7 +114,7 @@ impl Errands {
         });
     }
 
-    /// The config group went on with the replica here alone, and its table does not know.
+    /// The config group went on with the replica here alone, and its table does not know: the decree could not say so.
     fn recovered(&self) -> Option<ConfigCommand> {
         let era = self.shared.replica(GroupId::CONFIG)?.board.era();
         let table = self.tables.borrow().clone()?;
@@ -123,13 +123,7 @@ impl Errands {
             return None;
         }
         let recovery = Recovery { era, node: self.shared.node, disk: self.info.incarnation };
-        let newer = self.shared.routing().filter(|known| known.table().version > table.version);
-        let from_newer = newer.and_then(|routing| {
-            let table = routing.table().encode_with_settings().into();
-            let command = ConfigCommand::RecoverFrom { table, from, recovery };
-            (command.level() <= routing.table().feature_level).then_some(command)
-        });
-        from_newer.or(Some(ConfigCommand::Recover { group: GroupId::CONFIG, from, recovery }))
+        Some(ConfigCommand::Recover { group: GroupId::CONFIG, from, recovery })
     }
 
     /// As a node that leads the config group: a node has another disk now.

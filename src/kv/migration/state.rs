@@ -165,6 +165,18 @@ impl Moves {
         self.outgoing().filter(|(_, outgoing)| is_one(outgoing)).map(|(number, _)| number).collect()
     }
 
+    /// Moves that were handed off, and all of whose buckets others have served since. A group that was recovered may
+    /// have lost that it forgot them, and their destinations ask no more. `elsewhere`: the epoch in which another
+    /// group owns a bucket.
+    #[must_use]
+    pub fn arrived(&self, elsewhere: impl Fn(Bucket) -> Option<Epoch>) -> Vec<u64> {
+        let is_one = |outgoing: &Outgoing| {
+            outgoing.phase != OutgoingPhase::Moving
+                && outgoing.ranges.buckets().all(|bucket| elsewhere(bucket) > Some(outgoing.epoch))
+        };
+        self.outgoing().filter(|(_, outgoing)| is_one(outgoing)).map(|(number, _)| number).collect()
+    }
+
     /// Which marks are alive.
     #[must_use]
     pub fn live_marks(&self) -> LiveMarks {

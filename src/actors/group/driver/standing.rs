@@ -13,7 +13,8 @@ use crate::kv::migration::MoveRecord;
 #[cfg(doc)]
 use crate::raft::Raft;
 use crate::raft::{Decree, DecreeError, Entry, EntryKind, HardState, Membership, Role, Status};
-use crate::time::{MonoMillis, UnixMillis};
+use crate::shard::ConfigPayload;
+use crate::time::MonoMillis;
 use std::sync::Arc;
 
 /// The first feature level with [`MoveRecord::Recovered`].
@@ -38,23 +39,33 @@ impl Driver {
         self.caretaker.forgetful(self.raft.membership(), now)
     }
 
-    /// What lets this replica go on alone in a later era: see [`Raft::decree`]. In the same write its moves end, before
-    /// any destination can go on with a copy of what is lost.
+    /// What lets this replica go on alone in a later era: see [`Raft::decree`]. An entry of the same write comes before
+    /// all that anybody may ask for. In a data group it ends moves and watches, which may rest on what is lost; in
+    /// the config group it is `told`.
     ///
     /// # Errors
     /// When it cannot.
-    pub fn decree(&self, era: Era) -> Result<(Vec<Entry>, HardState), DecreeError> {
+    pub fn decree(
+        &self,
+        era: Era,
+        told: Option<ConfigPayload>,
+        now: MonoMillis,
+    ) -> Result<(Vec<Entry>, HardState), DecreeError> {
         let disk = self.raft.membership().disk(self.node);
         let Decree { entry, hard_state } = self.raft.decree(disk, era)?;
-        if self.kind != PayloadKind::Keys || self.level < RECOVERED_LEVEL {
-            return Ok((vec![entry], hard_state));
-        }
-        // It leaves the replicated time as it is.
-        let mut payload = EntryBuilder::new(UnixMillis(0)).of_level(self.level);
-        payload.push_move(&MoveRecord::Recovered { era: era.number });
+        let data = match (self.kind, told) {
+            (PayloadKind::Config, Some(told)) => told.encode().into(),
+            (PayloadKind::Keys, _) if self.level >= RECOVERED_LEVEL => {
+                // The next driver does not know for how long the group was away, and must not use lost times again.
+                let mut payload = EntryBuilder::new(self.clock.at_least(now)).of_level(self.level);
+                payload.push_move(&MoveRecord::Recovered { era: era.number });
+                payload.finish()
+            }
+            _ => return Ok((vec![entry], hard_state)),
+        };
         let (index, term) = (entry.index.next(), entry.term);
-        let ending = Entry { index, term, kind: EntryKind::Normal, data: payload.finish() };
-        Ok((vec![entry, ending], HardState { commit: index, ..hard_state }))
+        let first = Entry { index, term, kind: EntryKind::Normal, data };
+        Ok((vec![entry, first], HardState { commit: index, ..hard_state }))
     }
 
     /// Who leads, as far as this replica knows.

@@ -72,6 +72,20 @@ fn a_recovery_ends_all_moves_that_are_not_handed_off_and_gives_no_number_twice()
 }
 
 #[test]
+fn a_move_has_arrived_when_it_is_handed_off_and_another_group_serves_all_of_it() {
+    let mut pair = Pair::new();
+    let id = pair.begin(&bucket_ranges("a"));
+    pair.copy_all(id);
+    let begun = pair.a.machine.moves().outgoing().next().expect("the move").1.epoch;
+    let arrived = |pair: &Pair, epoch| pair.a.machine.moves().arrived(|_| epoch);
+    let later = Some(Epoch(begun.0 + 1));
+    assert!(arrived(&pair, later).is_empty());
+    hand_off(&mut pair.a, &pair.b, id);
+    assert!(arrived(&pair, None).is_empty() && arrived(&pair, Some(begun)).is_empty());
+    assert_eq!(arrived(&pair, later), [id.number]);
+}
+
+#[test]
 fn late_copies_of_a_finished_moves_steps_change_nothing() {
     let mut pair = Pair::new();
     pair.a.run(set("{k}1", "old"));
