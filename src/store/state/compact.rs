@@ -277,7 +277,7 @@ impl Worker<'_> {
     fn step(&mut self) -> lsm_tree::Result<Next> {
         let room = self.tables.free_bytes().saturating_sub(KEPT_BYTES);
         let has_room = self.tables.step_bytes() <= room;
-        if has_room && self.tables.compact(room)? {
+        if has_room && self.tables.compact()? {
             self.say_full(false);
             return Ok(Next::Step);
         }

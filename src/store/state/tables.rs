@@ -166,22 +166,24 @@ impl Tables {
     }
 
     /// One step of ordinary compaction; false if there was nothing to do.
-    pub(super) fn compact(&self, room: u64) -> lsm_tree::Result<bool> {
+    pub(super) fn compact(&self) -> lsm_tree::Result<bool> {
         // Small runs wait for more: each merge rewrites all of the next level.
         let (runs, (bytes_min, runs_min)) = (self.level0_runs(), self.level0_worth);
         let waits = (LEVEL0_TABLES..runs_min).contains(&runs) && self.levels()[0] < bytes_min;
         if waits {
             return Ok(false);
         }
-        let has_changed = self.changes(self.leveled())?;
-        if has_changed || runs < LEVEL0_TABLES {
-            return Ok(has_changed);
+        // The strategy tries only the level that is most overgrown, and there only tables that lie within 50 of its own
+        // size in the next (`pick_minimal_compaction`). Larger ones may never do: those of `sort_level0`, or of a node
+        // that had more memory. Told of larger tables, it takes them, or turns to level 0.
+        let mut table_bytes = self.table_bytes;
+        while !self.changes(self.leveled().with_table_target_size(table_bytes))? {
+            if runs < LEVEL0_TABLES || table_bytes > self.bytes() {
+                return Ok(false);
+            }
+            table_bytes *= 2;
         }
-        // The strategy tries only the level that is most overgrown, and there only tables that lie within at most 50
-        // of the next one (`pick_minimal_compaction`). Tables larger than it makes them may never do: those of
-        // `sort_level0`, or of a node that had more memory. A new level on top makes all others ten times as roomy.
-        self.sort_level0(room)?;
-        Ok(self.level0_runs() < runs)
+        Ok(true)
     }
 
     /// One step of merging everything into the last level; false if nothing is left to merge.
