@@ -45,7 +45,7 @@
 //! | 36 | entries of version 30; RESTORE reads both kinds of list packs; a read-only script that is ended says that it has changed nothing |
 //! | 37 | entries of version 31; sessions let a unit in whole, and those with few replies beyond their bound; a request that is refused acknowledges; what a page of a move acknowledges is room for it |
 //! | 38 | entries of version 32; behind a command on several buckets that is sent back the rest of its unit is, and no other |
-//! | 39 | entries of version 33; a recovery forgets watches; a page of a move needs room only for the replies that it adds |
+//! | 39 | entries of version 33; a recovery forgets watches; a page of a move needs room only for the replies that it adds; `DIR/table`, `ages` and `boots` have checksums |
 
 /// The newest level that this program knows.
 pub const LEVEL_NEWEST: u32 = 39;

@@ -15,7 +15,7 @@
 //! DIR/state      the state store
 //! ```
 //! Files are replaced by writing a new one, syncing it, renaming it, and syncing the directory. All of it is
-//! readable by its owner alone.
+//! readable by its owner alone. What a node passes on to others (`table`, `ages`, `boots`) has a checksum.
 
 mod error;
 mod files;
@@ -29,7 +29,7 @@ use crate::limits;
 use crate::lock::locked;
 use crate::shard::{InitPlan, Table};
 pub use error::HomeError;
-use files::{read, write, write_bytes};
+use files::{read, sealed, unsealed, write, write_bytes};
 pub use identity::HomeIdentity;
 use nix::fcntl::{Flock, FlockArg};
 use serde::de::DeserializeOwned;
@@ -45,6 +45,9 @@ const NAMES: [&str; 11] = [
     "LOCK", "identity", "cluster", "table", "ages", "boots", "suspects", "leases", "reserve",
     "log", "state",
 ];
+
+/// The first feature level with checksums. Older programs would leave such files aside.
+const SEALED_LEVEL: u32 = 39;
 
 /// With more free bytes than these the reserve is made.
 pub const RESERVE_FROM_BYTES: u64 = limits::DISK_LOW_BYTES + 2 * limits::DISK_RESERVE_BYTES;
@@ -166,17 +169,27 @@ impl Home {
             if known.is_none_or(|known| known.feature_level != table.feature_level) {
                 self.identity.demand(&self.dir, table.feature_level)?;
             }
-            write_bytes(&self.dir, "table", &table.encode_with_settings())?;
+            self.write_at(table.feature_level, "table", table.encode_with_settings())?;
             *locked(&self.table) = Some(table);
         }
         Ok(())
+    }
+
+    fn write_at(&self, level: u32, name: &str, bytes: Vec<u8>) -> Result<(), HomeError> {
+        write_bytes(&self.dir, name, &if level >= SEALED_LEVEL { sealed(bytes) } else { bytes })
+    }
+
+    fn level(&self) -> u32 {
+        self.table().map_or(1, |table| table.feature_level)
     }
 
     /// What cannot be read can be had from any other node.
     fn read_table(dir: &Path) -> Result<Option<Table>, HomeError> {
         let path = dir.join("table");
         match fs::read(&path) {
-            Ok(bytes) => Ok(Table::decode(&bytes)
+            Ok(file) => Ok(unsealed(&file)
+                .ok_or_else(|| "its checksum is wrong".to_owned())
+                .and_then(|bytes| Table::decode(bytes).map_err(|error| error.to_string()))
                 .inspect_err(|error| {
                     tracing::warn!("the table in {} is left aside: {error}", path.display())
                 })
@@ -200,8 +213,8 @@ impl Home {
     }
 
     fn read_or_default<T: DeserializeOwned + Default>(&self, name: &str) -> T {
-        let bytes = fs::read(self.dir.join(name)).ok();
-        bytes.and_then(|bytes| codec::decode(&bytes).ok()).unwrap_or_default()
+        let file = fs::read(self.dir.join(name)).ok();
+        file.and_then(|file| codec::decode(unsealed(&file)?).ok()).unwrap_or_default()
     }
 
     /// Keeps which processes this disk has had, synced: before the newest says a word.
@@ -209,7 +222,7 @@ impl Home {
     /// # Errors
     /// When it cannot be written.
     pub fn remember_boots(&self, boots: &Boots) -> Result<(), HomeError> {
-        write_bytes(&self.dir, "boots", &codec::encode(boots))
+        self.write_at(self.level(), "boots", codec::encode(boots))
     }
 
     /// Keeps what is known about the disks of other nodes, synced.
@@ -217,7 +230,7 @@ impl Home {
     /// # Errors
     /// When it cannot be written.
     pub fn remember_ages(&self, ages: &Memory) -> Result<(), HomeError> {
-        write_bytes(&self.dir, "ages", &codec::encode(ages))
+        self.write_at(self.level(), "ages", codec::encode(ages))
     }
 
     /// The groups that may have lived in what the log has lost. If that cannot be told, any may.
@@ -351,6 +364,7 @@ pub fn free_bytes(path: &Path) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::shard::{ConfigCommand, local_plan};
 
     #[test]
     fn the_log_of_another_program_is_left_alone() {
@@ -370,6 +384,28 @@ mod tests {
         assert!(matches!(Home::open(dir.path(), NodeId(1)), Err(HomeError::InUse(_))));
         drop(held);
         assert!(Home::open(dir.path(), NodeId(1)).is_ok());
+    }
+
+    #[test]
+    fn a_damaged_table_is_left_aside_and_one_of_a_lower_level_is_as_older_programs_read_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let (path, open) =
+            (dir.path().join("table"), || Home::open(dir.path(), NodeId(1)).unwrap());
+        let mut table = Table::found(&local_plan(1, 1)).unwrap();
+        for level in [SEALED_LEVEL - 1, SEALED_LEVEL] {
+            table = table.after(&ConfigCommand::Raise(level)).unwrap();
+            table.version.0 += 1;
+            open().remember(Arc::new(table.clone())).unwrap();
+            assert_eq!(open().table().as_deref(), Some(&table));
+            assert_eq!(Table::decode(&fs::read(&path).unwrap()).is_ok(), level < SEALED_LEVEL);
+        }
+        let whole = fs::read(&path).unwrap();
+        for at in 0..whole.len() {
+            let mut damaged = whole.clone();
+            damaged[at] ^= 0x40;
+            fs::write(&path, damaged).unwrap();
+            assert_eq!(Home::read_table(dir.path()).unwrap(), None, "byte {at}");
+        }
     }
 
     #[test]

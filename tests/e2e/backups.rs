@@ -10,7 +10,6 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use eraft::age::{Age, Reach};
-use eraft::codec;
 use eraft::ids::{BootId, Incarnation, NodeId};
 
 use crate::cluster::Cluster;
@@ -147,9 +146,11 @@ fn data_of(cluster: &Cluster, node: u16) -> PathBuf {
 /// Whether the witness' disk knows of the node's newest process.
 fn remembers(cluster: &Cluster, witness: u16, node: u16) -> bool {
     let read = |node, name| fs::read(data_of(cluster, node).join(name)).unwrap_or_default();
-    let boots: Vec<(BootId, Reach)> = codec::decode(&read(node, "boots")).expect("it has started");
+    // This reader passes over their checksums.
+    let boots: Vec<(BootId, Reach)> =
+        postcard::from_bytes(&read(node, "boots")).expect("it has started");
     let (newest, _) = boots.last().expect("it has started");
-    codec::decode::<BTreeMap<(NodeId, Incarnation), Age>>(&read(witness, "ages"))
+    postcard::from_bytes::<BTreeMap<(NodeId, Incarnation), Age>>(&read(witness, "ages"))
         .is_ok_and(|ages| ages.values().any(|age| age.boot == *newest))
 }
 

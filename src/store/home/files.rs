@@ -34,3 +34,22 @@ pub(super) fn write_bytes(dir: &Path, name: &str, text: &[u8]) -> Result<(), Hom
     })();
     written.map_err(|error| HomeError::Io { path, error })
 }
+
+/// Ends a file that has a checksum, behind that.
+const SEAL: &[u8] = b"crc32c";
+
+/// The bytes with their checksum.
+pub(super) fn sealed(mut bytes: Vec<u8>) -> Vec<u8> {
+    bytes.extend(crc32c::crc32c(&bytes).to_le_bytes());
+    bytes.extend(SEAL);
+    bytes
+}
+
+/// What a file has besides its checksum, unless that is wrong. One whose end is damaged has bytes left over when it is
+/// decoded.
+pub(super) fn unsealed(file: &[u8]) -> Option<&[u8]> {
+    match file.strip_suffix(SEAL).and_then(<[u8]>::split_last_chunk) {
+        Some((bytes, sum)) => (crc32c::crc32c(bytes).to_le_bytes() == *sum).then_some(bytes),
+        None => Some(file),
+    }
+}
