@@ -282,7 +282,7 @@ impl Worker<'_> {
             return Ok(Next::Step);
         }
         if !has_room && self.tables.level0_runs() >= LEVEL0_RUNS_SHORT {
-            self.tables.sort_level0(room)?;
+            self.tables.relieve_level0(room)?;
         }
         let is_flushing = self.is_flushing();
         self.begin_round();
@@ -362,7 +362,7 @@ impl Round {
                 if let Some(chosen) = reclaim::choose(&shares, room, in_need) {
                     let ids = &ids[chosen];
                     *tries += 1;
-                    if tables.rewrite(ids, room + *dead_above)? || *tries > TRIES_MAX {
+                    if tables.rewrite(ids, room, *dead_above)? || *tries > TRIES_MAX {
                         seen.retain(|id, _| !ids.contains(id));
                         *tries = 0;
                     }

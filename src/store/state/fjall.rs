@@ -111,7 +111,7 @@ impl FjallStore {
         if let Some(cut) = &journal_cut {
             tracing::warn!(
                 ?cut,
-                "state store: the journal ended in something that is no whole batch"
+                "state store: the journal was gone, or ended in something that is no whole batch"
             );
         }
         let brake = Brake { space: Space::under(dir), ..Brake::default() };

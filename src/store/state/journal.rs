@@ -74,6 +74,17 @@ pub(super) fn check(dir: &Path) -> Result<Option<JournalCut>, JournalError> {
     Ok(None)
 }
 
+/// Gives a store whose journal is gone an empty one. Else fjall would count from 0 again (`was_active_created`), and
+/// old rows would hide new ones.
+pub(super) fn replace_lost(dir: &Path) -> Result<Option<JournalCut>, JournalError> {
+    if !files(dir).map_err(fail(dir))?.is_empty() {
+        return Ok(None);
+    }
+    let file = dir.join("0.jnl");
+    File::create_new(&file).map_err(fail(&file))?;
+    cut(dir, &[file], 0).map(Some)
+}
+
 /// Ends the first of `files` at `bytes` and sets the others aside.
 fn cut(dir: &Path, files: &[PathBuf], bytes: u64) -> Result<JournalCut, JournalError> {
     // Later files first: if this is interrupted, the next check comes to the same answer.
@@ -320,7 +331,7 @@ mod tests {
                 }
                 let start = *ends.iter().rfind(|end| **end <= at as u64).expect("0 is one");
                 let Some(cut) = check(dir.path()).expect("reads") else {
-                    // A sequence number that is still in order does no harm.
+                    // A sequence number that is still in order cannot be told from a true one.
                     let in_seqno = (5..13).contains(&(at as u64 - start));
                     assert!(in_seqno, "file {which}, byte {at} went unnoticed");
                     continue;

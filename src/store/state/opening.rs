@@ -56,8 +56,11 @@ pub(super) fn check(dir: &Path) -> Result<Option<JournalCut>, OpenError> {
     if let Some(reason) = manifests::damage(dir).map_err(io)? {
         return Err(damaged(dir, reason));
     }
-    journal::check(dir)
-        .map_err(|error| io(std::io::Error::new(error.source.kind(), error.to_string())))
+    let cut = match journal::replace_lost(dir) {
+        Ok(None) => journal::check(dir),
+        replaced => replaced,
+    };
+    cut.map_err(|error| io(std::io::Error::new(error.source.kind(), error.to_string())))
 }
 
 /// Opens it on a thread that comes last: fjall starts its own thread there, which inherits that.

@@ -197,25 +197,40 @@ impl Tables {
         self.watched(|| tree.major_compact(self.table_bytes, self.editions.bound()))
     }
 
+    /// Merges level 0 though ordinary compaction has no room, so that writes do not wait.
+    pub(super) fn relieve_level0(&self, room: u64) -> lsm_tree::Result<()> {
+        let levels = self.levels();
+        if levels[0] <= room && room < levels[0] + levels[1] {
+            // A level of its own is needed, even if that takes the lane.
+            let empty = (2..=LANE).find(|level| levels[usize::from(*level)] == 0);
+            for level in empty.into_iter().flat_map(|empty| (1..empty).rev()) {
+                self.apply(MoveDown(level, level + 1), 0)?;
+            }
+        }
+        self.sort_level0(room, 0)
+    }
+
     /// Merges level 0 if that fits: into the next level while that is small, else into one of its
-    /// own above. Leaves the lane alone.
-    pub(super) fn sort_level0(&self, room: u64) -> lsm_tree::Result<()> {
+    /// own above. Leaves the lane alone. Up to `dead` bytes of them may need no room.
+    fn sort_level0(&self, room: u64, dead: u64) -> lsm_tree::Result<()> {
         let levels = self.levels();
         let next = (1..LANE).find(|level| levels[usize::from(*level)] > 0).unwrap_or(LANE);
-        let fits = |to: u8| levels[0] + levels[usize::from(to)] <= room;
-        let is_small = next < LANE && levels[usize::from(next)] <= 4 * TABLE_BYTES && fits(next);
+        let with = |to: u8| levels[0] + levels[usize::from(to)];
+        let is_small =
+            next < LANE && levels[usize::from(next)] <= 4 * TABLE_BYTES && with(next) <= room;
         let to = if is_small || next == 1 { next } else { next - 1 };
-        if levels[0] > 0 && fits(to) {
+        if levels[0] > 0 && with(to) <= room + dead {
             self.apply(PullDown(0, to), self.editions.bound())?;
         }
         Ok(())
     }
 
     /// Rewrites these neighbours of the last level without what is dead. False if newer tables came
-    /// in between, or have no room to be merged first: then it is to be tried again.
-    pub(super) fn rewrite(&self, ids: &[TableId], room: u64) -> lsm_tree::Result<bool> {
-        self.clear_lane()?;
-        self.sort_level0(room)?;
+    /// in between, or have no room to be merged first: then it is to be tried again. Of all levels
+    /// above, `dead` bytes are dead.
+    pub(super) fn rewrite(&self, ids: &[TableId], room: u64, dead: u64) -> lsm_tree::Result<bool> {
+        self.clear_lane(room)?;
+        self.sort_level0(room, dead)?;
         // Nothing is flushed from here on, so no table comes or moves but by what is done here.
         let flush_lock = self.rows.tree.get_flush_lock();
         let levels = self.levels();
@@ -320,13 +335,21 @@ impl Tables {
         Ok(())
     }
 
-    /// Moves levels up until the lane is empty, if there is an empty one to move them to.
-    fn clear_lane(&self) -> lsm_tree::Result<()> {
+    /// Moves levels up until the lane is empty. For want of an empty level the two smallest neighbours become one, if
+    /// that fits.
+    fn clear_lane(&self, room: u64) -> lsm_tree::Result<()> {
         let levels = self.levels();
         if levels[usize::from(LANE)] == 0 {
             return Ok(());
         }
-        let empty = (1..LANE).rev().find(|level| levels[usize::from(*level)] == 0);
+        let mut empty = (1..LANE).rev().find(|level| levels[usize::from(*level)] == 0);
+        let with_next = |level: &u8| levels[usize::from(*level)] + levels[usize::from(level + 1)];
+        if empty.is_none()
+            && let Some(upper) = (1..LANE).min_by_key(with_next).filter(|it| with_next(it) <= room)
+        {
+            self.apply(PullDown(upper, upper + 1), self.editions.bound())?;
+            empty = Some(upper);
+        }
         for level in empty.into_iter().flat_map(|empty| empty..LANE) {
             self.apply(MoveDown(level + 1, level), 0)?;
         }
@@ -451,22 +474,4 @@ fn between(min: &[u8], max: &[u8], part: u64) -> Vec<u8> {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn samples_lie_between_the_ends() {
-        let (min, max) = (b"ab\x10".as_slice(), b"ab\x90\x01".as_slice());
-        let keys: Vec<_> = (0..SAMPLES).map(|part| between(min, max, part)).collect();
-        assert!(keys.is_sorted() && keys[0] == min && keys[SAMPLES as usize - 1].as_slice() < max);
-        assert_eq!(keys[8][..3], *b"ab\x50");
-        assert_eq!(between(b"a", b"a", 7)[..1], *b"a", "a table with one row");
-    }
-
-    #[test]
-    fn no_row_has_the_key_of_a_marker() {
-        let key = no_key_after(b"abc");
-        assert!(key.len() > limits::KEY_BYTES_MAX + 21 && key.len() < 65_535);
-        assert!(key > b"abc".to_vec() && key < b"abc\x01".to_vec());
-    }
-}
+mod tests;

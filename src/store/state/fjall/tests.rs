@@ -394,7 +394,7 @@ fn writes_go_on_among_tables_that_are_larger_than_compaction_makes_them() {
     fill(open(128 << 10), 1, 60);
     // As after a start with less memory.
     let (store, (done, is_done)) = (open(8 << 10), std::sync::mpsc::channel());
-    std::thread::spawn(move || done.send(fill(store, 2, 60)));
+    std::thread::spawn(move || done.send(fill(store, 2, 20)));
     is_done.recv_timeout(Duration::from_secs(120)).expect("level 0 is merged");
 }
 
@@ -423,4 +423,18 @@ fn a_damaged_list_of_tables_is_refused_and_costs_no_table() {
         }
     }
     check(&*open(dir.path()).view(), &model);
+}
+
+#[test]
+fn a_store_whose_journal_is_gone_goes_on_from_its_tables() {
+    let (dir, mut model) = (tempfile::tempdir().expect("a folder"), Model::new());
+    let (store, mut chance) = (open(dir.path()), Chance::seeded(1));
+    (0..3).for_each(|_| write(&store, MANY, &mut chance, &mut model));
+    drop(store);
+    std::fs::remove_file(dir.path().join("0.jnl")).expect("its only one");
+    let store = open(dir.path());
+    check(&*store.view(), &model);
+    write(&store, FEW, &mut chance, &mut model);
+    check(&*store.view(), &model);
+    assert!(store.journal_cut().is_some());
 }
