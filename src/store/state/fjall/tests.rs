@@ -429,7 +429,10 @@ fn a_damaged_list_of_tables_is_refused_and_costs_no_table() {
 fn a_store_whose_journal_is_gone_goes_on_from_its_tables() {
     let (dir, mut model) = (tempfile::tempdir().expect("a folder"), Model::new());
     let (store, mut chance) = (open(dir.path()), Chance::seeded(1));
-    (0..3).for_each(|_| write(&store, MANY, &mut chance, &mut model));
+    write(&store, MANY, &mut chance, &mut model);
+    // With a whole index below level 0 it would be opened twice, and have a journal the second time.
+    store.rows.tree.major_compact(u64::MAX, 0).expect("merges");
+    write(&store, MANY, &mut chance, &mut model);
     drop(store);
     std::fs::remove_file(dir.path().join("0.jnl")).expect("its only one");
     let store = open(dir.path());
