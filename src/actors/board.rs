@@ -34,6 +34,8 @@ pub struct Board {
     pub observer: AtomicBool,
     /// The replica was given up after too many panics, or must stay silent.
     pub failed: AtomicBool,
+    /// It was given up before it had read how it stands in its group.
+    pub is_unread: AtomicBool,
     /// It must stay silent: its disk has forgotten what it promised.
     pub forgotten: AtomicBool,
     /// When its leader last lacked what is committed here, milliseconds; 0 for never.

@@ -44,6 +44,8 @@ pub struct Seen {
     pub belongs: bool,
     /// Its disk has forgotten what it promised.
     pub forgotten: bool,
+    /// It was given up before it had read whether it belongs, and its era.
+    pub is_unread: bool,
     /// The era of its group that it is in.
     pub era: Era,
     /// Its group was recovered without it, and goes on in this era.
@@ -314,6 +316,11 @@ impl Follow {
             // What was left behind stays where it is, for a person to look at, until a person wishes for
             // another replica in its place: in a table that knows of the recovery.
             let era = table.groups.get(&group).map_or(0, |info| info.era().number);
+            // What is unread is of no use to its group, and may have been left behind.
+            if seen.is_unread && (is_wanted || era > 0) {
+                self.words.remove(&group);
+                continue;
+            }
             let is_kept = match seen.left_behind {
                 Some(own) => !is_wanted || era < own.number,
                 None => seen.belongs && seen.era.number < era,

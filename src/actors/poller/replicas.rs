@@ -39,6 +39,7 @@ impl Replicas {
             observer: board.observer.load(Relaxed),
             belongs: board.belongs.load(Relaxed),
             forgotten: board.forgotten.load(Relaxed),
+            is_unread: board.is_unread.load(Relaxed),
             era: board.era(),
             left_behind: board.left_behind.load(Relaxed).then(|| board.era()),
             disk: board.disk(),

@@ -195,10 +195,12 @@ impl GroupActor {
     }
 
     fn stay_failed(&self) {
-        self.seed.board.failed.store(true, Relaxed);
+        let board = &self.seed.board;
+        board.failed.store(true, Relaxed);
         // Also one that never was up asks to leave when it is removed, and names its disk for that.
-        if let Some(disk) = self.found_disk.get() {
-            self.seed.board.set_disk(disk);
+        if let (None, Some(disk)) = (board.disk(), self.found_disk.get()) {
+            board.is_unread.store(true, Relaxed);
+            board.set_disk(disk);
             self.seed.shared.life.lead_changes.fetch_add(1, Relaxed);
         }
     }

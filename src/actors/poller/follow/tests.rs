@@ -63,6 +63,7 @@ const WELL: Seen = Seen {
     observer: false,
     belongs: true,
     forgotten: false,
+    is_unread: false,
     era: Era { number: 0, mark: 0 },
     left_behind: None,
     disk: Some(Incarnation(1)),
@@ -148,6 +149,26 @@ fn what_was_left_behind_is_kept_until_another_is_wished_for_in_its_place() {
         ..told(1, &[], &leaders, &replicas)
     });
     assert!(!steps.iter().any(|step| matches!(step, Step::LeaveBehind(..))), "{steps:?}");
+}
+
+#[test]
+fn a_replica_that_cannot_be_read_says_only_farewell_and_only_if_its_group_was_never_recovered() {
+    let leaders = BTreeMap::from([0, 1, 2].map(|group| (GroupId(group), NodeId(2))));
+    let mut replicas = all(0..3, WELL);
+    replicas.insert(GroupId(1), Seen { belongs: false, is_unread: true, ..WELL });
+    let said = |is_wanted: bool, recovery| {
+        let mut follow = Follow::default();
+        follow.learn(changed(|table| {
+            let info = table.groups.get_mut(&GroupId(1)).unwrap();
+            info.replicas.retain(|node| is_wanted || *node != NodeId(1));
+            info.recovery = recovery;
+        }));
+        follow.step(&told(0, &[], &leaders, &replicas)).split_off(1)
+    };
+    let era = Era { number: 1, mark: 5 };
+    let recovered = Some(Recovery { era, node: NodeId(2), disk: Incarnation(2) });
+    assert!(matches!(said(false, None)[..], [Step::Leave { .. }]));
+    assert!(said(true, None).is_empty() && said(false, recovered).is_empty());
 }
 
 #[test]
