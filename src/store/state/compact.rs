@@ -187,7 +187,7 @@ enum Stage {
     /// Look at all tables.
     Look,
     /// Rewrite tables of the last level, which were so dead when they were looked at.
-    Last { seen: BTreeMap<TableId, Share>, dead_above: u64, tries: u32 },
+    Last { seen: BTreeMap<TableId, Share>, tries: u32 },
     /// Merge what is above into the last level, in so many steps at most.
     Upper { steps: usize },
 }
@@ -351,18 +351,17 @@ impl Round {
                     tables.compact_whole()?;
                     return Ok(false);
                 }
-                let (dead_above, tries) = (survey.upper.dead, 0);
                 let seen = survey.last.into_iter().collect();
-                self.stage = Stage::Last { seen, dead_above, tries };
+                self.stage = Stage::Last { seen, tries: 0 };
             }
-            Stage::Last { seen, dead_above, tries } => {
+            Stage::Last { seen, tries } => {
                 let ids = tables.last_level();
                 let shares: Vec<Share> =
                     ids.iter().map(|id| seen.get(id).copied().unwrap_or_default()).collect();
                 if let Some(chosen) = reclaim::choose(&shares, room, in_need) {
                     let ids = &ids[chosen];
                     *tries += 1;
-                    if tables.rewrite(ids, room, *dead_above)? || *tries > TRIES_MAX {
+                    if tables.rewrite(ids, room)? || *tries > TRIES_MAX {
                         seen.retain(|id, _| !ids.contains(id));
                         *tries = 0;
                     }

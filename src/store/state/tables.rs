@@ -207,30 +207,48 @@ impl Tables {
                 self.apply(MoveDown(level, level + 1), 0)?;
             }
         }
-        self.sort_level0(room, 0)
+        self.sort_level0(room)
     }
 
     /// Merges level 0 if that fits: into the next level while that is small, else into one of its
-    /// own above. Leaves the lane alone. Up to `dead` bytes of them may need no room.
-    fn sort_level0(&self, room: u64, dead: u64) -> lsm_tree::Result<()> {
+    /// own above. Leaves the lane alone.
+    fn sort_level0(&self, room: u64) -> lsm_tree::Result<()> {
         let levels = self.levels();
         let next = (1..LANE).find(|level| levels[usize::from(*level)] > 0).unwrap_or(LANE);
-        let with = |to: u8| levels[0] + levels[usize::from(to)];
-        let is_small =
-            next < LANE && levels[usize::from(next)] <= 4 * TABLE_BYTES && with(next) <= room;
+        let bytes = levels[usize::from(next)];
+        let is_small = next < LANE && bytes <= 4 * TABLE_BYTES && levels[0] + bytes <= room;
         let to = if is_small || next == 1 { next } else { next - 1 };
-        if levels[0] > 0 && with(to) <= room + dead {
+        if levels[0] > 0 && self.fit([0, to], room)? {
             self.apply(PullDown(0, to), self.editions.bound())?;
         }
         Ok(())
     }
 
+    /// Whether there is room for what is left of two levels when they are merged. An estimate.
+    fn fit(&self, both: [u8; 2], room: u64) -> lsm_tree::Result<bool> {
+        let levels = self.levels();
+        if both.iter().map(|level| levels[usize::from(*level)]).sum::<u64>() <= room {
+            return Ok(true);
+        }
+        let version = self.rows.tree.current_version();
+        let both = both.iter().filter_map(|level| version.level(usize::from(*level)));
+        let runs: Vec<Sorted> =
+            both.flat_map(|level| level.iter()).map(|run| run.iter().cloned().collect()).collect();
+        let mut living = 0;
+        for (at, run) in runs.iter().enumerate() {
+            for table in run {
+                // Tombstones are left out, or deletes would keep their own room from coming back.
+                living += self.look_into(table, &runs[..at], &[])?.living();
+            }
+        }
+        Ok(living <= room)
+    }
+
     /// Rewrites these neighbours of the last level without what is dead. False if newer tables came
-    /// in between, or have no room to be merged first: then it is to be tried again. Of all levels
-    /// above, `dead` bytes are dead.
-    pub(super) fn rewrite(&self, ids: &[TableId], room: u64, dead: u64) -> lsm_tree::Result<bool> {
+    /// in between, or have no room to be merged first: then it is to be tried again.
+    pub(super) fn rewrite(&self, ids: &[TableId], room: u64) -> lsm_tree::Result<bool> {
         self.clear_lane(room)?;
-        self.sort_level0(room, dead)?;
+        self.sort_level0(room)?;
         // Nothing is flushed from here on, so no table comes or moves but by what is done here.
         let flush_lock = self.rows.tree.get_flush_lock();
         let levels = self.levels();
@@ -345,7 +363,8 @@ impl Tables {
         let mut empty = (1..LANE).rev().find(|level| levels[usize::from(*level)] == 0);
         let with_next = |level: &u8| levels[usize::from(*level)] + levels[usize::from(level + 1)];
         if empty.is_none()
-            && let Some(upper) = (1..LANE).min_by_key(with_next).filter(|it| with_next(it) <= room)
+            && let Some(upper) = (1..LANE).min_by_key(with_next)
+            && self.fit([upper, upper + 1], room)?
         {
             self.apply(PullDown(upper, upper + 1), self.editions.bound())?;
             empty = Some(upper);

@@ -394,7 +394,10 @@ fn writes_go_on_among_tables_that_are_larger_than_compaction_makes_them() {
     fill(open(128 << 10), 1, 60);
     // As after a start with less memory.
     let (store, (done, is_done)) = (open(8 << 10), std::sync::mpsc::channel());
-    std::thread::spawn(move || done.send(fill(store, 2, 20)));
+    std::thread::spawn(move || {
+        fill(store, 2, 20);
+        done.send(())
+    });
     is_done.recv_timeout(Duration::from_secs(120)).expect("level 0 is merged");
 }
 

@@ -56,6 +56,10 @@ impl Tree {
         Self { tables: Tables::new(rows, editions, &options), _database: database, _dir: dir }
     }
 
+    fn rewrite(&self, room_kib: u64) -> bool {
+        self.tables.rewrite(&self.tables.last_level(), room_kib * KIB).unwrap()
+    }
+
     /// For each level, the level from which its first row came.
     fn origins(&self) -> [Option<u8>; 7] {
         let version = self.tables.rows.tree.current_version();
@@ -75,9 +79,8 @@ fn level_0_gets_a_level_of_its_own_if_it_does_not_fit_beside_level_1() {
 
 #[test]
 fn two_levels_become_one_if_none_is_empty_for_a_rewrite() {
-    let tree = Tree::of([0, 20, 30, 200, 300, 400, 500]);
-    let rewrite = |room| tree.tables.rewrite(&tree.tables.last_level(), room, 0).unwrap();
-    assert!(!rewrite(40 * KIB) && rewrite(60 * KIB));
+    let tree = Tree::of([0, 40, 60, 200, 300, 400, 500]);
+    assert!(!tree.rewrite(45) && tree.rewrite(80), "what is hidden needs no room");
     assert_eq!(tree.origins()[..6], [None, Some(1), Some(3), Some(4), Some(5), None]);
     assert!(tree.tables.levels()[6] < 120 * KIB, "{:?}", tree.tables.levels());
 }
@@ -85,6 +88,7 @@ fn two_levels_become_one_if_none_is_empty_for_a_rewrite() {
 #[test]
 fn what_is_dead_in_other_levels_is_no_room_to_merge_the_next_one() {
     let tree = Tree::of([20, 0, 0, 200, 300, 0, 500]);
-    assert!(tree.tables.rewrite(&tree.tables.last_level(), 50 * KIB, 200 * KIB).unwrap());
+    assert!(tree.rewrite(50));
     assert_eq!(tree.origins()[..5], [None, None, Some(0), Some(3), Some(4)]);
+    assert!(!Tree::of([20, 200, 0, 0, 300, 0, 500]).rewrite(50));
 }
