@@ -15,7 +15,8 @@
 //! DIR/state      the state store
 //! ```
 //! Files are replaced by writing a new one, syncing it, renaming it, and syncing the directory. All of it is
-//! readable by its owner alone. What a node passes on to others (`table`, `ages`, `boots`) has a checksum.
+//! readable by its owner alone. What a node passes on to others (`table`, `ages`, `boots`) has a checksum from
+//! feature level 39 on.
 
 mod error;
 mod files;

@@ -113,6 +113,7 @@ struct Hosted {
 impl Hosted {
     fn source(&self, group: GroupId, now: UnixMillis) -> Source {
         let ahead = self.machine.as_ref().map_or(0, Machine::ahead);
+        // No view will do for a state that has failed.
         let applied = self.machine.as_ref().map_or(Index(u64::MAX), Machine::index);
         Source { group, rows: self.rows, now, ahead, applied }
     }

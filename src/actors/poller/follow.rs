@@ -313,14 +313,14 @@ impl Follow {
             // What is wanted otherwise than it is goes first.
             let is_wanted = if seen.observer { &observed } else { &members }.contains(&group);
             let leaves = seen.forgotten || seen.left_behind.is_some() || !is_wanted;
-            // What was left behind stays where it is, for a person to look at, until a person wishes for
-            // another replica in its place: in a table that knows of the recovery.
             let era = table.groups.get(&group).map_or(0, |info| info.era().number);
             // What is unread is of no use to its group, and may have been left behind.
             if seen.is_unread && (is_wanted || era > 0) {
                 self.words.remove(&group);
                 continue;
             }
+            // What was left behind stays where it is, for a person to look at, until a person wishes for
+            // another replica in its place: in a table that knows of the recovery.
             let is_kept = match seen.left_behind {
                 Some(own) => !is_wanted || era < own.number,
                 None => seen.belongs && seen.era.number < era,

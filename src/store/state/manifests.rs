@@ -8,13 +8,14 @@
 //! keyspaces/N/current = version u64 │ xxh3-128 of the file `v<version>` beside it u128 │ 0u8      little-endian
 //! ```
 
-use std::io::{self, ErrorKind};
+use super::unfinished::exists;
+use std::io;
 use std::path::Path;
 use xxhash_rust::xxh3::xxh3_128;
 
 /// What is wrong with the lists of the store in `dir`, if anything.
 pub(super) fn damage(dir: &Path) -> io::Result<Option<String>> {
-    let Some(keyspaces) = if_there(std::fs::read_dir(dir.join("keyspaces")))? else {
+    let Some(keyspaces) = exists(std::fs::read_dir(dir.join("keyspaces")))? else {
         return Ok(None);
     };
     for keyspace in keyspaces {
@@ -27,19 +28,12 @@ pub(super) fn damage(dir: &Path) -> io::Result<Option<String>> {
 }
 
 fn is_whole(keyspace: &Path) -> io::Result<bool> {
-    let Some(current) = if_there(std::fs::read(keyspace.join("current")))? else {
+    let Some(current) = exists(std::fs::read(keyspace.join("current")))? else {
         // A start may have ended while it made the keyspace.
-        let tables = if_there(std::fs::read_dir(keyspace.join("tables")))?;
+        let tables = exists(std::fs::read_dir(keyspace.join("tables")))?;
         return Ok(tables.is_none_or(|mut tables| tables.next().is_none()));
     };
     let Some((version, rest)) = current.split_first_chunk() else { return Ok(false) };
     let list = std::fs::read(keyspace.join(format!("v{}", u64::from_le_bytes(*version))));
-    Ok(if_there(list)?.is_some_and(|list| rest.starts_with(&xxh3_128(&list).to_le_bytes())))
-}
-
-fn if_there<T>(read: io::Result<T>) -> io::Result<Option<T>> {
-    match read {
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        read => read.map(Some),
-    }
+    Ok(exists(list)?.is_some_and(|list| rest.starts_with(&xxh3_128(&list).to_le_bytes())))
 }

@@ -35,7 +35,8 @@ pub(super) fn clear(dir: &Path) -> io::Result<bool> {
     Ok(true)
 }
 
-fn exists<T>(found: io::Result<T>) -> io::Result<Option<T>> {
+/// `None` for a file that is not there.
+pub(super) fn exists<T>(found: io::Result<T>) -> io::Result<Option<T>> {
     match found {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
         found => found.map(Some),
