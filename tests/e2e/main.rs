@@ -95,6 +95,7 @@ mod redis_random;
 mod released;
 mod rights;
 mod rolling;
+mod room;
 mod run_contract;
 mod salvage;
 mod saved;

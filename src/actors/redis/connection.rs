@@ -10,6 +10,7 @@ mod listening;
 mod long;
 mod repeats;
 mod replies;
+mod room;
 mod taking;
 mod touching;
 mod tracking;

@@ -20,7 +20,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 pub(super) const FREE_BYTES: usize = 32 * 1024;
 /// Room is given in pieces of so many bytes.
 const PIECE_BYTES: usize = 4 * 1024;
-/// How long a client may send nothing, while others wait, or take to send what goes on without room.
+/// While others wait: how long a client may send nothing, or take to send what goes on without room.
 const PATIENCE: Duration = Duration::from_secs(15);
 
 /// See the module's first lines.
@@ -29,6 +29,7 @@ pub(crate) struct Room {
     /// Both are given to those who wait in turn.
     pieces: Arc<Semaphore>,
     extra: Arc<Semaphore>,
+    bytes: usize,
     waiting: AtomicUsize,
     patience: Duration,
 }
@@ -39,6 +40,7 @@ impl Room {
         Self {
             pieces: Arc::new(Semaphore::new(bytes / PIECE_BYTES)),
             extra: Arc::new(Semaphore::new(1)),
+            bytes: bytes / PIECE_BYTES * PIECE_BYTES,
             waiting: AtomicUsize::new(0),
             patience: PATIENCE,
         }
@@ -80,7 +82,7 @@ impl Drop for Waiting<'_> {
 pub(super) struct Held {
     room: Arc<Room>,
     taken: Option<OwnedSemaphorePermit>,
-    /// It goes on without room, since then.
+    /// It goes on without room, and had kept nobody waiting until then.
     extra: Option<(OwnedSemaphorePermit, Instant)>,
 }
 
@@ -118,7 +120,9 @@ impl Held {
         let _waiting = Waiting::new(&room);
         tokio::select! {
             biased;
-            more = room.pieces.clone().acquire_many_owned(self.missing(bytes)) => {
+            // The first who waits gathers all pieces that come free, also if they can never be enough.
+            more = room.pieces.clone().acquire_many_owned(self.missing(bytes)),
+                if bytes <= room.bytes => {
                 self.add(more.expect("it is never closed"));
             }
             extra = room.extra.clone().acquire_owned() => {
@@ -141,9 +145,15 @@ impl Held {
     }
 
     /// Resolves when the client has kept others waiting for too long. To be asked anew after each read.
-    pub(super) async fn outstayed(&self) {
-        match &self.extra {
-            Some((_, since)) => sleep_until(*since + self.room.patience).await,
+    pub(super) async fn outstayed(&mut self) {
+        match &mut self.extra {
+            Some((_, since)) => loop {
+                sleep_until(*since + self.room.patience).await;
+                if self.room.waiting() > 0 {
+                    return;
+                }
+                *since = Instant::now();
+            },
             None if self.taken.is_none() => std::future::pending().await,
             None => self.room.crowded().await,
         }
@@ -233,11 +243,13 @@ pub(super) mod tests {
     #[tokio::test]
     async fn what_is_larger_than_all_room_goes_alone() {
         let room = room(MIB);
-        let (mut one, mut two) = (Held::new(room.clone()), Held::new(room));
+        let [mut one, mut two, mut three] = [(); 3].map(|()| Held::new(room.clone()));
         one.hold(64 * MIB).await;
-        assert!(!is_done(pin!(two.hold(64 * MIB))));
+        let mut second = pin!(two.hold(64 * MIB));
+        assert!(!is_done(second.as_mut()));
+        assert!(three.try_hold(MIB), "who waits for that keeps nobody from the room");
         one.answered();
-        two.hold(64 * MIB).await;
+        second.await;
     }
 
     #[tokio::test]
@@ -249,6 +261,7 @@ pub(super) mod tests {
         one.hold(MIB).await;
         assert!(timeout(long, one.outstayed()).await.is_err(), "nobody waits");
         two.hold(MIB).await;
+        assert!(timeout(long, two.outstayed()).await.is_err(), "nor for who goes on without room");
         let mut third = pin!(three.hold(MIB));
         assert!(!is_done(third.as_mut()));
         timeout(long, one.outstayed()).await.expect("somebody waits");

@@ -6,7 +6,6 @@
 
 use super::ahead::Ahead;
 use super::entry::Entry;
-use super::held::FREE_BYTES;
 use super::registry::Registry;
 use crate::actors::tallies::Counter;
 use crate::kv::Reply;
@@ -50,6 +49,8 @@ pub(super) struct Output<'a, S> {
     ahead: Ahead,
     /// The requests that are being answered have taken room.
     pub(super) holds_requests: bool,
+    /// Their answers have.
+    pub(super) holds_answers: bool,
     registry: Arc<Registry>,
     patience: Duration,
     /// [`Output::given_up`] has resolved.
@@ -66,6 +67,7 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
             long: Unfinished::default(),
             ahead: Ahead::new(registry.ahead.clone()),
             holds_requests: false,
+            holds_answers: false,
             registry,
             patience: PATIENCE,
             has_given_up: false,
@@ -171,12 +173,12 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
 
     /// The same, while the client's requests are read ahead.
     async fn step_when_stuck(&mut self) -> io::Result<usize> {
-        let (is_large, holds_requests) = (self.gathered.len() > FREE_BYTES, self.holds_requests);
+        let (holds_requests, holds_answers) = (self.holds_requests, self.holds_answers);
         let Self { stream, entry, gathered, ahead, registry, patience, .. } = self;
         let (mut from, mut to) = tokio::io::split(stream);
         let mut crowded = pin!(async {
             tokio::select! {
-                () = registry.answers.crowded(), if is_large => {}
+                () = registry.answers.crowded(), if holds_answers => {}
                 () = registry.room.crowded(), if holds_requests => {}
                 else => std::future::pending().await,
             }
@@ -264,6 +266,12 @@ impl<'a, S: AsyncRead + AsyncWrite + Unpin> Output<'a, S> {
         if !self.has_given_up {
             std::future::pending().await
         }
+    }
+
+    /// The same for a wait that has only just begun.
+    pub(super) async fn given_up_later(&mut self) {
+        sleep(HALF_CLOSED).await;
+        self.given_up().await;
     }
 
     /// Nothing is done behind what may have been recalled.
@@ -385,16 +393,18 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn only_who_holds_room_for_requests_has_to_go_when_others_wait_for_it() {
+    async fn only_who_holds_room_has_to_go_when_others_wait_for_it() {
         let mut registry = Registry::new(2, &Budgets::default());
-        registry.room = room(0);
+        (registry.room, registry.answers) = (room(0), room(0));
         let registry = Arc::new(registry);
-        let [mut first, mut second] = [(); 2].map(|()| Held::new(registry.room.clone()));
-        first.hold(GATHERED_BYTES).await;
-        for holds in [false, true] {
+        for (is_answer, holds) in [(false, false), (false, true), (true, false), (true, true)] {
+            let crowded = if is_answer { &registry.answers } else { &registry.room };
+            let [mut first, mut second] = [(); 2].map(|()| Held::new(crowded.clone()));
+            first.hold(GATHERED_BYTES).await;
             let (mut ours, _theirs) = tokio::io::duplex(1024);
             let mut output = Output::new(&mut ours, entry(&registry), registry.clone());
-            output.holds_requests = holds;
+            (output.holds_requests, output.holds_answers) =
+                (is_answer != holds, is_answer == holds);
             let has_gone = tokio::select! {
                 biased;
                 () = second.hold(GATHERED_BYTES) => unreachable!("there is no room"),

@@ -45,6 +45,8 @@ pub(super) async fn change(
     plan: impl Fn(&Policy) -> Result<Plan, ReplyError>,
 ) -> Result<usize, ReplyError> {
     check_level(caller).await?;
+    // Without the config group, each would wait for the time-outs of all before it.
+    newest(caller).await.map_err(ReplyError::not_done)?;
     // Changes of one node take turns, or all but one would be planned in vain.
     let _turn = caller.port.registry.changing.lock().await;
     let began = Instant::now();

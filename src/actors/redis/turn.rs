@@ -17,7 +17,7 @@ mod tests;
 use super::sizes::Brought;
 use super::texts::Lesson;
 use super::values::{ValueSize, strings_of, values_of};
-use crate::actors::router::{Recall, Router, Target};
+use crate::actors::router::{Recall, Router, Settled, Target};
 use crate::ids::{Bucket, GroupId};
 use crate::kv::parse::Split;
 use crate::kv::{Command, POSTPONING_LEVEL, Reply};
@@ -56,6 +56,8 @@ struct Draft {
     asks: Vec<Ask>,
     bytes: usize,
     has_write: bool,
+    /// It is not sent: this is what became of a question to its group.
+    refused: Option<Box<Settled>>,
 }
 
 /// See the module's first lines.
@@ -144,6 +146,11 @@ impl Turn {
     /// Bytes of the strings that it may bring, by what its connection and its node have seen.
     pub(super) fn string_bytes(&self, size: &ValueSize, likely: Brought) -> usize {
         size.of(self.strings, likely)
+    }
+
+    /// Where units are still to be sent.
+    pub(super) fn targets(&self) -> impl Iterator<Item = Target> {
+        self.units.iter().filter(|unit| unit.refused.is_none()).map(|unit| unit.target)
     }
 
     /// A reply that is known already.
@@ -303,7 +310,7 @@ impl Turn {
         // Mostly all commands go to one group.
         let expected = if self.units.is_empty() { self.origins.capacity() } else { 0 };
         let asks = Vec::with_capacity(expected);
-        self.units.push(Draft { target, asks, bytes: 0, has_write: false });
+        self.units.push(Draft { target, asks, bytes: 0, has_write: false, refused: None });
         self.last_writes.push(0);
         self.units.len() - 1
     }

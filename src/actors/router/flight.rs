@@ -81,6 +81,8 @@ struct Inner {
     is_looking: bool,
     /// The last unit that was to go before the newer writes to a group: see `room`.
     firsts: BTreeMap<GroupId, UnitId>,
+    /// Since when groups have carried out nothing, though a unit was held up.
+    unheard: BTreeMap<GroupId, MonoMillis>,
     patience: patience::Patience,
     last_unit: u64,
     outgoing: BTreeMap<Destination, Vec<Unit>>,
@@ -207,6 +209,7 @@ impl Router {
             resting: BTreeMap::new(),
             is_looking: false,
             firsts: BTreeMap::new(),
+            unheard: BTreeMap::new(),
             patience: patience::Patience::default(),
             last_unit: UnitId::before_first(worker, mixed(client)),
             outgoing: BTreeMap::new(),
@@ -415,14 +418,17 @@ impl Inner {
             }
             self.sessions.settle(group, &flight.work);
         }
-        let hint = match (&outcome, self.group(flight.target)) {
+        let group = self.group(flight.target);
+        if let (Outcome::Done(_), Work::Keys(_), Some(group)) = (&outcome, &flight.work, group) {
+            self.unheard.remove(&group);
+        }
+        let hint = match (&outcome, group) {
             (Outcome::Done(_), _) => None,
             (_, Some(group)) => Some(format!("group {group}")),
             (_, None) => Some("no group owns this bucket yet".into()),
         };
         let keeper = match (&flight.work, flight.place) {
             (Work::Piece(_), Place::Sent(Destination::Here(_) | Destination::Peer(_), _)) => {
-                let group = self.group(flight.target);
                 group.zip(flight.asked).map(|(group, node)| Target::Replica(group, node))
             }
             _ => None,

@@ -2,7 +2,7 @@
 
 use super::{Batch, Connection};
 use crate::actors::redis::lateness::Timing;
-use crate::actors::redis::output::{HALF_CLOSED, Output};
+use crate::actors::redis::output::Output;
 use crate::actors::redis::{audit, redacted, standing};
 use crate::kv::ReplyError;
 use crate::kv::parse::Resolved;
@@ -81,14 +81,10 @@ impl Connection {
         began: Instant,
         output: &mut Output<'_, S>,
     ) -> io::Result<Result<(), ReplyError>> {
-        let given_up = async {
-            tokio::time::sleep(HALF_CLOSED).await;
-            output.given_up().await;
-        };
         tokio::select! {
             biased;
             known = self.wait_for_users(found, began) => Ok(known),
-            () = given_up => Err(io::ErrorKind::ConnectionAborted.into()),
+            () = output.given_up_later() => Err(io::ErrorKind::ConnectionAborted.into()),
         }
     }
 

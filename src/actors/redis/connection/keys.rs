@@ -7,7 +7,7 @@
 //! What names no key is taken at any node, as in Redis Cluster: redis-py follows no MOVED within a transaction.
 
 use super::{Batch, Connection};
-use crate::actors::redis::output::{HALF_CLOSED, Output};
+use crate::actors::redis::output::Output;
 use crate::actors::redis::turn::{Few, Turn};
 use crate::actors::redis::{cluster, keyspace, together};
 use crate::ids::Bucket;
@@ -132,14 +132,10 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> std::io::Result<Reply> {
         let may_wait = matches!(command, ClusterWide::Keys { .. });
-        let given_up = async {
-            tokio::time::sleep(HALF_CLOSED).await;
-            output.given_up().await;
-        };
         let reply = tokio::select! {
             biased;
             reply = keyspace::run(&self.caller, command, &mut self.answers) => reply,
-            () = given_up, if may_wait => Reply::Nil,
+            () = output.given_up_later(), if may_wait => Reply::Nil,
         };
         output.end_if_given_up().await.map(|()| reply)
     }
@@ -194,23 +190,22 @@ impl Connection {
     ) -> std::io::Result<Reply> {
         let mut alone = Batch::new(start, &self.value_size, 1);
         self.data(&mut alone, command, output).await?;
-        let replies = self.finish(&mut alone.turn, 0, output.given_up()).await;
+        self.make_room(&mut alone.turn, 0, output).await?;
+        let replies = self.finish(&mut alone.turn, output.given_up()).await;
         Ok(replies.into_iter().next().unwrap_or(Reply::Nil))
     }
 
-    /// The [next replies](Turn::finish) of a turn, once there is room for them: for `known` bytes at least.
+    /// The [next replies](Turn::finish) of a turn.
     pub(super) async fn finish(
         &mut self,
         turn: &mut Turn,
-        known: usize,
         given_up: impl Future<Output = ()>,
     ) -> Few<Reply> {
-        if turn.asks_for_values() {
-            let likely = self.caller.port.registry.sizes.likely();
-            self.answers.hold(turn.string_bytes(&self.value_size, likely).max(known)).await;
-        }
         let first = turn.next_place();
-        let replies = turn.finish(&self.caller.router, self.caller.mode(), given_up).await;
+        let replies = match self.answers.is_holding() {
+            true => Box::pin(self.finish_in_room(turn, given_up)).await,
+            false => turn.finish(&self.caller.router, self.caller.mode(), given_up).await,
+        };
         for (place, lesson) in turn.lessons() {
             if let Some(reply) = place.checked_sub(first).and_then(|at| replies.get(at)) {
                 self.caller.port.registry.texts.answered(*lesson, reply);

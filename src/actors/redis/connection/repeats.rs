@@ -18,7 +18,8 @@ impl Connection {
     ) -> std::io::Result<Option<Reply>> {
         let mut alone = Batch::new(Instant::now(), &self.value_size, 1);
         self.add_again(&mut alone, arguments, database, output).await?;
-        Ok(self.finish(&mut alone.turn, 0, output.given_up()).await.pop())
+        self.make_room(&mut alone.turn, 0, output).await?;
+        Ok(self.finish(&mut alone.turn, output.given_up()).await.pop())
     }
 
     /// Adds a read to those that are asked anew together.

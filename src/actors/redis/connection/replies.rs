@@ -52,7 +52,9 @@ impl Connection {
         let recent = &self.caller.port.registry.sizes.recent;
         let asking = batch.pending.iter().filter(|pending| !pending.is_queued);
         let known = asking.map(|pending| recent.bytes(pending.words())).sum();
-        let mut replies = self.finish(&mut batch.turn, known, output.given_up()).await;
+        self.make_room(&mut batch.turn, known, output).await?;
+        let mut replies = self.finish(&mut batch.turn, output.given_up()).await;
+        output.holds_answers = self.answers.is_holding();
         for round in batch.rounds.drain(..) {
             replies.push(Reply::Integer(round.count().await));
         }
@@ -159,6 +161,7 @@ impl Connection {
             output.write().await?;
             if !batch.is_repeated {
                 self.answers.answered();
+                output.holds_answers = false;
             }
         }
         Ok(())

@@ -161,7 +161,7 @@ impl Connection {
         output: &mut Output<'_, S>,
     ) -> Reply {
         let recall = alone.turn.attempt(name);
-        let mut replies = std::pin::pin!(self.finish(&mut alone.turn, 0, std::future::pending()));
+        let mut replies = std::pin::pin!(self.finish(&mut alone.turn, std::future::pending()));
         let replies = tokio::select! {
             biased;
             replies = &mut replies => replies,

@@ -41,22 +41,57 @@ impl Turn {
         replies
     }
 
+    /// Waits until those of its groups that are silent have answered a small read. The units of those that do
+    /// not are not done, for the same reason. Whether anything is left to be sent.
+    pub(in crate::actors::redis) async fn await_silent(
+        &mut self,
+        router: &Router,
+        mode: Mode,
+    ) -> bool {
+        let mode = self.mode(mode);
+        let open = self.units.iter_mut().filter(|unit| unit.refused.is_none());
+        let silent =
+            Vec::from_iter(open.filter_map(|it| Some((router.silent_group(it.target)?, it))));
+        if !silent.is_empty() {
+            let read = Work::Keys(vec![Ask { command: Command::DbSize, session: None }]);
+            let questions = silent.iter().map(|(group, _)| (Target::Group(*group), read.clone()));
+            let answers = router.submit(questions, mode).await;
+            for ((_, unit), settled) in silent.into_iter().zip(answers) {
+                if matches!(settled.outcome, Outcome::NotDone(_)) {
+                    unit.refused = Some(Box::new(settled));
+                }
+            }
+        }
+        !self.left.is_empty() || self.targets().next().is_some()
+    }
+
+    /// How far its units may travel, if they have come by a port of this mode.
+    fn mode(&self, port: Mode) -> Mode {
+        match port {
+            _ if self.is_forwarded => Mode::Anywhere,
+            Mode::Here if self.stays => Mode::Onward,
+            mode => mode,
+        }
+    }
+
     async fn send(
         &mut self,
         router: &Router,
         mode: Mode,
         given_up: impl Future<Output = ()>,
     ) -> Few<UnitReplies> {
-        let targets = Few::from_iter(self.units.iter().map(|unit| unit.target));
+        let all = Few::from_iter(self.units.iter_mut().map(|it| (it.target, it.refused.take())));
+        let mut is_sent = all.iter().map(|(_, refused)| refused.is_none());
+        self.units.retain(|_| is_sent.next() == Some(true));
         let is_for_leader = mode == Mode::Here && !self.is_of_replica;
-        let mode = match mode {
-            _ if self.is_forwarded => Mode::Anywhere,
-            Mode::Here if self.stays => Mode::Onward,
-            mode => mode,
+        let mode = self.mode(mode);
+        let sent = match self.submit(router, mode) {
+            Some(ticket) => ticket.until(given_up).await,
+            None => Few::new(),
         };
-        let Some(ticket) = self.submit(router, mode) else { return Few::new() };
-        let mut answers = Few::new();
-        for (target, settled) in targets.into_iter().zip(ticket.until(given_up).await) {
+        let (mut sent, mut answers) = (sent.into_iter(), Few::new());
+        for (target, refused) in all {
+            let settled = refused.map(|it| *it).or_else(|| sent.next()).expect("one for each");
             if is_for_leader
                 && let (Target::Group(group), Outcome::Done(_)) = (target, &settled.outcome)
             {

@@ -7,6 +7,7 @@ use super::{
 };
 use crate::actors::router::sessions::REMEMBERED_MILLIS;
 use crate::actors::router::ticket::ticket;
+use crate::ids::GroupId;
 use crate::limits::REQUEST_TIMEOUT;
 use crate::net::message::{Refusal, UnitId, Work};
 use crate::time::MonoMillis;
@@ -16,6 +17,8 @@ use std::time::Duration;
 const SWEEP: Duration = Duration::from_millis(20);
 /// After so long a unit counts as held up, milliseconds: few clients have a shorter time-out.
 const SLOW_MILLIS: u64 = 50;
+/// A group that has carried out nothing for so long after that is silent, milliseconds.
+const SILENT_MILLIS: u64 = 1_000;
 /// The pause after a panic of the sweep.
 const SWEEP_PANICKED: Duration = Duration::from_secs(1);
 /// An observer's read without an answer is put to the leader after this long, milliseconds.
@@ -30,6 +33,13 @@ const _: () =
     assert!(PUT_OFF_MILLIS_MAX + (REQUEST_TIMEOUT.as_millis() as u64) < REMEMBERED_MILLIS);
 
 impl Router {
+    /// The target's group, if that has kept a unit waiting a while ago, and carried out none since.
+    pub(in crate::actors) fn silent_group(&self, target: Target) -> Option<GroupId> {
+        let inner = self.fresh();
+        let group = inner.group(target)?;
+        (inner.shared.mono().since(*inner.unheard.get(&group)?) >= SILENT_MILLIS).then_some(group)
+    }
+
     /// While a bucket is between two groups, nobody serves it: its units are looked after more often.
     pub(super) fn schedule_moving(&self) {
         let mut inner = self.0.borrow_mut();
@@ -109,8 +119,16 @@ impl Inner {
                 late.push(*id);
                 continue;
             }
-            if !flight.is_read && flight.has_waited(SLOW_MILLIS, now) {
-                flight.sink.hold_up();
+            if flight.has_waited(SLOW_MILLIS, now) {
+                if !flight.is_read {
+                    flight.sink.hold_up();
+                }
+                if let (Work::Keys(_), Some(group)) = (&flight.work, self.group(flight.target)) {
+                    // Else readers with short time-outs would leave all places to connections that are closed.
+                    if now.since(*self.unheard.entry(group).or_insert(now)) >= SILENT_MILLIS {
+                        flight.sink.hold_up();
+                    }
+                }
             }
             let extra = extra_millis(&flight.work, flight.bytes) + flight.held_up;
             let is_overdue = |at, patience| now.since(at) > patience + extra;

@@ -1,0 +1,79 @@
+//! A turn takes [room](crate::actors::redis::held) for its answers before it asks for them.
+//!
+//! None is kept for a group that is [silent](crate::actors::router::Router::silent_group): a few clients of one that has
+//! lost its majority would have all of it for their ten seconds, again and again, and the other groups nothing.
+
+use super::Connection;
+use crate::actors::redis::held::FREE_BYTES;
+use crate::actors::redis::output::Output;
+use crate::actors::redis::turn::{Few, Turn};
+use crate::actors::redis::values::value_bytes;
+use crate::kv::Reply;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+
+/// Between two looks at whether a group has fallen silent.
+const LOOK: Duration = Duration::from_millis(100);
+
+impl Connection {
+    /// Waits for room for the next replies of a turn: for `known` bytes at least.
+    ///
+    /// # Errors
+    /// When the client has given up meanwhile. Nothing is sent then: it may have gone on by another connection.
+    pub(super) async fn make_room<S: AsyncRead + AsyncWrite + Unpin>(
+        &mut self,
+        turn: &mut Turn,
+        known: usize,
+        output: &mut Output<'_, S>,
+    ) -> std::io::Result<()> {
+        if !turn.asks_for_values() {
+            return Ok(());
+        }
+        let likely = self.caller.port.registry.sizes.likely();
+        let bytes = turn.string_bytes(&self.value_size, likely).max(known);
+        if bytes <= FREE_BYTES {
+            return Ok(());
+        }
+        Box::pin(async {
+            tokio::select! {
+                biased;
+                () = self.take_room(turn, bytes) => {}
+                () = output.given_up_later() => {}
+            }
+            output.holds_answers = self.answers.is_holding();
+            output.end_if_given_up().await
+        })
+        .await
+    }
+
+    async fn take_room(&mut self, turn: &mut Turn, bytes: usize) {
+        let router = &self.caller.router;
+        while turn.await_silent(router, self.caller.mode()).await {
+            self.answers.hold(bytes).await;
+            if turn.targets().all(|target| router.silent_group(target).is_none()) {
+                return;
+            }
+            self.answers.answered();
+        }
+    }
+
+    /// The next replies of a turn that has room. Others have that while one of its groups is silent.
+    pub(super) async fn finish_in_room(
+        &mut self,
+        turn: &mut Turn,
+        given_up: impl Future<Output = ()>,
+    ) -> Few<Reply> {
+        let (router, targets) = (&self.caller.router, Few::from_iter(turn.targets()));
+        let mut replies = std::pin::pin!(turn.finish(router, self.caller.mode(), given_up));
+        while targets.iter().all(|target| router.silent_group(*target).is_none()) {
+            if let Ok(replies) = tokio::time::timeout(LOOK, &mut replies).await {
+                return replies;
+            }
+        }
+        self.answers.answered();
+        let replies = replies.await;
+        // They are in memory by now: to wait for room would save none.
+        self.answers.try_hold(replies.iter().map(|reply| value_bytes(reply, false)).sum());
+        replies
+    }
+}

@@ -1,0 +1,102 @@
+//! Clients that wait for a node's room, or take its places.
+
+use std::thread;
+use std::time::{Duration, Instant};
+
+use eraft::limits::REQUEST_TIMEOUT;
+
+use crate::cluster::Cluster;
+use crate::gate;
+use crate::nodes::NODES;
+use crate::resp::{Client, request};
+use crate::talk::{eventually, next, says, until};
+
+fn info(client: &mut Client, field: &str) -> usize {
+    let info = client.line("INFO").text();
+    let count = info.lines().find_map(|line| line.strip_prefix(field)?.strip_prefix(':'));
+    count.expect("it is told").trim().parse().expect("a number")
+}
+
+/// A new connection that has sent this.
+fn ask(cluster: &Cluster, node: u16, requests: impl AsRef<[u8]>) -> Client {
+    let mut client = cluster.client(node);
+    client.send(requests.as_ref()).expect("it listens");
+    client
+}
+
+/// Two nodes, each with a key of the group that it alone has. The second is killed.
+fn with_a_lost_group() -> (Cluster, [(u16, String); 2]) {
+    let cluster = Cluster::start_with(gate::little(), &["--replication", "1"]);
+    let own: [_; 2] = until("two nodes have a group each", || {
+        let own = |node| Some((node, cluster.key_led_by(node)?));
+        Vec::from_iter((1..=NODES).filter_map(own)).try_into().ok()
+    });
+    for (node, key) in &own {
+        says(&mut cluster.client(*node), &format!("SET {key} {node}"), "+OK");
+    }
+    cluster.kill(own[1].0);
+    (cluster, own)
+}
+
+#[test]
+fn readers_of_a_group_that_is_away_leave_room_for_the_others() {
+    let (mut cluster, [(here, key), (there, lost)]) = with_a_lost_group();
+    // A node that has just started expects the largest values of new connections: it has room for seven.
+    let began = Instant::now();
+    let mut readers =
+        Vec::from_iter((0..40).map(|_| ask(&cluster, here, format!("GET {lost}\r\n"))));
+    let mut both = ask(&cluster, here, format!("GET {lost}\r\nGET {key}\r\n"));
+    says(&mut cluster.client(here), &format!("GET {key}"), &format!("\"{here}\""));
+    assert!(began.elapsed() < REQUEST_TIMEOUT, "it has waited for their time-out");
+    for reader in readers.iter_mut().chain([&mut both]) {
+        assert!(next(reader).starts_with("-CLUSTERDOWN group"));
+    }
+    assert_eq!(next(&mut both), format!("\"{here}\""));
+
+    let mut reader = ask(&cluster, here, format!("GET {lost}\r\n"));
+    cluster.revive(there);
+    assert_eq!(next(&mut reader), format!("\"{there}\""));
+}
+
+#[test]
+fn readers_of_a_group_that_is_away_leave_their_places_when_they_give_up() {
+    let (cluster, [(here, key), (_, lost)]) = with_a_lost_group();
+    let mut readers = Vec::from_iter((0..20).map(|_| cluster.client(here)));
+    // From then on they need no room.
+    for reader in &mut readers {
+        (0..5).for_each(|_| says(reader, &format!("GET {key}"), &format!("\"{here}\"")));
+    }
+    let began = Instant::now();
+    for reader in &mut readers {
+        reader.send(format!("GET {lost}\r\n").as_bytes()).expect("it listens");
+    }
+    // Long enough for the group to count as silent.
+    thread::sleep(Duration::from_secs(3));
+    drop(readers);
+    let mut stays = cluster.client(here);
+    eventually("they are gone", || info(&mut stays, "connected_clients") == 1);
+    assert!(began.elapsed() < REQUEST_TIMEOUT, "they have stayed until their time-out");
+}
+
+#[test]
+fn a_write_that_waits_for_the_room_of_a_read_is_not_done_for_a_client_whose_time_is_out() {
+    let cluster = Cluster::start_plain(gate::half());
+    let (mut stays, read) = (cluster.client(1), request(&[b"GET", b"large"]));
+    assert!(stays.command(&["SET", "large", &"x".repeat(8_000_000)]).is_ok());
+    // They do not read.
+    let mut holders = Vec::new();
+    eventually("the room is full", || {
+        holders.push(ask(&cluster, 1, &read));
+        thread::sleep(Duration::from_millis(50));
+        info(&mut stays, "clients_waiting_for_memory") > 1
+    });
+    let mut goes = ask(&cluster, 1, [read, request(&[b"SET", b"state", b"old"])].concat());
+    thread::sleep(Duration::from_secs(1));
+    // It keeps the other side open, so that nothing but the node's own care ends its connection.
+    goes.send_last(b"").expect("it is open");
+    says(&mut stays, "SET state new", "+OK");
+    thread::sleep(Duration::from_millis(200));
+    drop(holders);
+    while goes.read().is_ok() {}
+    says(&mut stays, "GET state", "new");
+}
