@@ -18,7 +18,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-/// A client of a cluster; see the [module](super). Cloning gives another handle on the same session.
+/// A client of a cluster; see the [module](super). Cloning gives another handle on the same sessions.
 #[derive(Clone)]
 pub struct Client(Arc<Inner>);
 

@@ -1,9 +1,13 @@
 //! The numbers of a session: how a retry of a write is told from another write.
 //!
+//! A group keeps only so many replies behind a session's lowest unanswered request, which may be at another group that
+//! is away. So where one session is full, the next is taken.
+//!
 //! Must always hold: a number is given once; a request is "unanswered" from the moment it is numbered until
 //! its caller has an answer or waits no more, and only then may later requests acknowledge it.
 
 use crate::kv::SessionRef;
+use crate::limits::SESSION_REPLIES_MAX;
 use crate::lock::locked;
 use crate::time::UnixMillis;
 use std::collections::BTreeSet;
@@ -12,55 +16,68 @@ use std::sync::Mutex;
 /// See the module's first lines.
 #[derive(Debug)]
 pub(super) struct Numbers {
+    /// The id of the first session; the others follow.
     client: u64,
-    state: Mutex<State>,
+    sessions: Mutex<Vec<Session>>,
 }
 
-#[derive(Debug)]
-struct State {
-    /// The next number.
-    next: u64,
+#[derive(Debug, Default)]
+struct Session {
+    /// The last number.
+    last: u64,
     unanswered: BTreeSet<u64>,
+}
+
+impl Session {
+    fn has_room(&self) -> bool {
+        self.unanswered.first().is_none_or(|low| self.last + 1 - low < SESSION_REPLIES_MAX as u64)
+    }
 }
 
 /// A numbered request. Dropped, it is no longer waited for, and the group may forget its reply.
 #[derive(Debug)]
 pub(super) struct Numbered<'a> {
     numbers: &'a Numbers,
+    session: usize,
     sequence: u64,
     expires: UnixMillis,
 }
 
 impl Numbers {
-    /// A session of this client id, which nobody else may use.
+    /// Sessions from this client id on, which nobody else may use.
     pub(super) fn new(client: u64) -> Self {
-        Self { client, state: Mutex::new(State { next: 1, unanswered: BTreeSet::new() }) }
+        Self { client, sessions: Mutex::default() }
     }
 
     /// Numbers a request that may be forgotten at `expires`.
     pub(super) fn take(&self, expires: UnixMillis) -> Numbered<'_> {
-        let mut state = locked(&self.state);
-        let sequence = state.next;
-        state.next += 1;
-        state.unanswered.insert(sequence);
-        Numbered { numbers: self, sequence, expires }
+        let mut sessions = locked(&self.sessions);
+        let session = sessions.iter().position(Session::has_room).unwrap_or_else(|| {
+            sessions.push(Session::default());
+            sessions.len() - 1
+        });
+        let Session { last, unanswered } = &mut sessions[session];
+        *last += 1;
+        unanswered.insert(*last);
+        Numbered { numbers: self, session, sequence: *last, expires }
     }
 }
 
 impl Numbered<'_> {
     /// Its name, which is the same in every retry, and what may be forgotten by now.
     pub(super) fn session(&self) -> SessionRef {
-        let Self { numbers, sequence, expires } = *self;
-        let state = locked(&numbers.state);
-        let lowest_unanswered = *state.unanswered.first().expect("this one is among them");
-        SessionRef { client: numbers.client, sequence, lowest_unanswered, expires }
+        let Self { numbers, session, sequence, expires } = *self;
+        let unanswered = &locked(&numbers.sessions)[session].unanswered;
+        let lowest_unanswered = *unanswered.first().expect("this one is among them");
+        let client = numbers.client.wrapping_add(session as u64);
+        SessionRef { client, sequence, lowest_unanswered, expires }
     }
 }
 
 impl Drop for Numbered<'_> {
     fn drop(&mut self) {
-        let mut state = locked(&self.numbers.state);
-        assert!(state.unanswered.remove(&self.sequence), "a number is given once");
+        let unanswered = &mut locked(&self.numbers.sessions)[self.session].unanswered;
+        assert!(unanswered.remove(&self.sequence), "a number is given once");
     }
 }
 

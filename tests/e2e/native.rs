@@ -6,6 +6,7 @@ use bytes::Bytes;
 use eraft::client::{Client, ClientError, ClientOptions};
 use eraft::database::stored;
 use eraft::kv::{Command, Reply, Words};
+use eraft::limits::SESSION_REPLIES_MAX;
 use eraft::net::tls::{Identity, Role};
 use tokio::task::JoinSet;
 use tokio::time::timeout;
@@ -112,4 +113,28 @@ async fn a_group_that_is_away_keeps_back_nothing_of_the_others() {
         vec![Command::IncrBy { key: key.clone(), by: 1 }, Command::Get { key: lost.clone() }];
     let both = client.execute_all(both).await;
     assert!(matches!(both[..], [Ok(Reply::Integer(1)), Err(ClientError::NotDone(_))]), "{both:?}");
+
+    // Callers who wait on would have them all, for seconds each.
+    let client = connect(&cluster, *here, Duration::from_secs(60)).await;
+    let mut waiting = JoinSet::new();
+    for (client, lost) in std::iter::repeat_n((client.clone(), lost.clone()), 600) {
+        waiting.spawn(async move { client.get(lost).await });
+    }
+    for _ in 0..20 {
+        assert_eq!(client.get(key.clone()).await, Ok(Some("1".into())));
+        tokio::task::yield_now().await;
+    }
+    assert!(waiting.try_join_next().is_none(), "the others have waited for their time-out");
+    waiting.shutdown().await;
+
+    // More than a group keeps replies behind a write that is not answered.
+    let add = Command::IncrBy { key: key.clone(), by: 1 };
+    tokio::select! {
+        biased;
+        put = client.put(lost.clone(), "v") => panic!("the others have waited for {put:?}"),
+        added = client.execute_all(vec![add; 2 * SESSION_REPLIES_MAX]) => {
+            let sum = 2 * SESSION_REPLIES_MAX as i64 + 1;
+            assert_eq!(added.last(), Some(&Ok(Reply::Integer(sum))));
+        }
+    }
 }

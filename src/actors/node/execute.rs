@@ -7,6 +7,7 @@
 //! as was meant.
 
 use crate::actors::config;
+use crate::actors::redis::standing;
 use crate::actors::rounds::Round;
 use crate::actors::router::{Mode, Recall, Router, Target};
 use crate::kv::{News, Reply, ReplyError, refused_by_time};
@@ -22,6 +23,9 @@ const REPLIES_BYTES_MAX: usize = limits::FRAME_BYTES_MAX - 64 * limits::PIPELINE
 /// What is settled waits so long for the rest: less than a client does, which asks again for that alone. So a
 /// group that is away does not keep back what the others have done.
 const PATIENCE: Duration = Duration::from_millis(1_500);
+/// So long a request waits for groups that have lost their majority. Its client has few streams, also for the other
+/// groups, and asks again after a pause.
+const BRIEF: Duration = Duration::from_millis(20);
 /// Within this time the pulses of the other nodes have told their clocks.
 const HEARD: Duration = limits::TICK.saturating_mul(limits::ELECTION_TICKS);
 
@@ -146,12 +150,19 @@ fn fit(outcomes: &mut [Outcome]) {
 }
 
 async fn submit(router: &Router, units: Vec<(Target, Work)>, recall: &Recall) -> Vec<Outcome> {
+    let targets = Vec::from_iter(units.iter().map(|(target, _)| *target));
+    let are_lost = || targets.iter().all(|target| is_lost(router, *target));
     let mut ticket = router.submit(units, Mode::Anywhere);
     ticket.heed(recall.clone());
     let settled = loop {
-        let all = tokio::time::timeout(PATIENCE, &mut ticket).await;
+        let all =
+            tokio::time::timeout(if are_lost() { BRIEF } else { PATIENCE }, &mut ticket).await;
         if let Some(settled) = all.ok().or_else(|| ticket.so_far(is_final)) {
             break settled;
+        }
+        if are_lost() {
+            recall.pull();
+            return vec![Outcome::Unknown; targets.len()];
         }
     };
     let mut news = Vec::new();
@@ -164,6 +175,12 @@ async fn submit(router: &Router, units: Vec<(Target, Work)>, recall: &Recall) ->
     let outcomes = settled.into_iter().map(|one| shown(one.outcome)).collect();
     Round::send(&router.shared(), news);
     outcomes
+}
+
+/// A group that is only slow is waited for: more copies would make it slower.
+fn is_lost(router: &Router, target: Target) -> bool {
+    let group = router.silent_group(target);
+    group.is_some_and(|group| !standing::reaches_somehow(&router.shared(), group))
 }
 
 /// Whether the client will not send it again.

@@ -46,7 +46,7 @@ mod shardgroup;
 mod silence;
 mod sizes;
 mod slowlog;
-mod standing;
+pub(super) mod standing;
 mod survey;
 mod texts;
 mod together;

@@ -53,7 +53,7 @@ pub(super) fn reaches(shared: &Shared, group: GroupId) -> bool {
 }
 
 /// The same, also by way of a third node.
-pub(super) fn reaches_somehow(shared: &Shared, group: GroupId) -> bool {
+pub(in crate::actors) fn reaches_somehow(shared: &Shared, group: GroupId) -> bool {
     let health = shared.health();
     has_majority(shared, group, |node| health.is_well(node) || shared.hub.is_bridged(node))
 }
