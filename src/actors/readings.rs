@@ -9,12 +9,12 @@ use crate::actors::apply::{OnView, Source};
 use crate::actors::group::event::ReplyTo;
 use crate::actors::supervision::guarded;
 use crate::codec;
-use crate::ids::BootId;
+use crate::ids::{BootId, GroupId};
 use crate::kv::flow::{Head, Hearer, Told};
 use crate::kv::{Machine, Reply};
 use crate::lock::locked;
 use crate::net::message::{Answer, Outcome, Piece, UnitId, Wanted};
-use crate::store::state::{StateView, Viewed};
+use crate::store::state::Viewed;
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
@@ -43,10 +43,14 @@ pub(super) type Tell = Arc<dyn Fn(ReplyTo, Answer) + Send + Sync>;
 /// The process of an asker's node; `None` if that is this one, or lost.
 pub(super) type Life = Box<dyn Fn(ReplyTo) -> Option<BootId> + Send>;
 
+/// Hears that a row of this group could not be read.
+pub(super) type Alarm = Arc<dyn Fn(GroupId) + Send + Sync>;
+
 /// The long replies of one apply thread's groups.
 pub(super) struct Readings {
     tell: Tell,
     life: Life,
+    alarm: Alarm,
     open: Arc<Mutex<BTreeMap<u64, Arc<Reading>>>>,
 }
 
@@ -81,8 +85,8 @@ fn piece(piece: &Piece) -> Outcome {
 
 impl Readings {
     /// None yet; answers go this way.
-    pub(super) fn new(tell: Tell, life: Life) -> Self {
-        Self { tell, life, open: Arc::default() }
+    pub(super) fn new(tell: Tell, life: Life, alarm: Alarm) -> Self {
+        Self { tell, life, alarm, open: Arc::default() }
     }
 
     /// A piece is wanted: it is answered as soon as it is there. What this answers has to be called with a view.
@@ -122,12 +126,17 @@ impl Readings {
         let reading = Arc::new(Reading::new(self.tell.clone()));
         reading.ask(number, asker, life);
         open.insert(wanted.reply, reading.clone());
-        let all = self.open.clone();
+        let (all, alarm) = (self.open.clone(), self.alarm.clone());
         Some(Box::new(move |view| {
             let name = wanted.reply;
             let (everyone, own) = (all.clone(), reading.clone());
             let read = move || {
-                let told = guarded(|| own.read(source, &wanted, view));
+                let rows = Viewed::new(view);
+                let told = guarded(|| own.read(source, &wanted, &rows));
+                if rows.has_failed() {
+                    alarm(source.group);
+                }
+                drop(rows);
                 if !matches!(told, Ok(true)) {
                     own.put(&Piece::Gone);
                 }
@@ -224,16 +233,15 @@ impl Reading {
     }
 
     /// Reads all of it; whether it was told whole.
-    fn read(&self, source: Source, wanted: &Wanted, view: Box<dyn StateView>) -> bool {
-        let rows = Viewed::new(view);
-        let opened = Machine::open_to_read(source.group, source.rows, &rows);
+    fn read(&self, source: Source, wanted: &Wanted, rows: &Viewed) -> bool {
+        let opened = Machine::open_to_read(source.group, source.rows, rows);
         let mut machine = match source.state(opened) {
             Ok(machine) if !rows.has_failed() => machine,
             _ => return false,
         };
         machine.set_ahead(source.ahead);
         let teller = Teller::of(self);
-        let told = machine.flow(&rows, &wanted.words, source.now, &teller);
+        let told = machine.flow(rows, &wanted.words, source.now, &teller);
         if rows.has_failed() || !teller.is_wanted.get() {
             return false;
         }
@@ -307,7 +315,7 @@ impl Hearer for Teller<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ids::{GroupId, Index};
+    use crate::ids::Index;
     use crate::kv::flow::Shape;
     use crate::kv::{Command, EntryBuilder, Genesis, Words};
     use crate::rows::RowGeneration;
@@ -363,7 +371,8 @@ mod tests {
             let tell = move |_, answer| drop(locked(&send).send(answer));
             let life = Arc::new(Mutex::new(Some(BootId(1))));
             let told = life.clone();
-            let readings = Readings::new(Arc::new(tell), Box::new(move |_| *locked(&told)));
+            let readings =
+                Readings::new(Arc::new(tell), Box::new(move |_| *locked(&told)), Arc::new(drop));
             Self { readings, heard, life, reply: 0 }
         }
 
@@ -418,7 +427,11 @@ mod tests {
                 (Flaky { store: store.clone(), ..Flaky::default() }, Client::new());
             let (flaky, wanted) =
                 (Arc::new(flaky), Wanted { reply: 0, words: words(line), number: None });
-            assert!(Reading::new(client.readings.tell).read(SOURCE, &wanted, flaky.as_view()));
+            assert!(Reading::new(client.readings.tell).read(
+                SOURCE,
+                &wanted,
+                &Viewed::new(flaky.as_view())
+            ));
             let asked = flaky.asked.lock().unwrap();
             let [reads, announced] = ['r', 'a'].map(|kind| asked.matches(kind).count());
             assert!((100..1_000).contains(&reads), "{line:?}: {reads}");

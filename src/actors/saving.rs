@@ -26,8 +26,11 @@ pub(super) fn save(shared: &Shared, source: Source, name: u64) -> OnView {
         let read = move || {
             let rows = Viewed::new(view);
             let last = guarded(|| read(source, &reader, &rows));
+            let last = match last {
+                _ if rows.has_failed() => Err(SavedPiece::UNREADABLE.into()),
+                last => last.unwrap_or_else(|panicked| Err(panicked.0)),
+            };
             drop(rows);
-            let last = last.unwrap_or_else(|panicked| Err(panicked.0));
             let last = last.unwrap_or_else(|why| Some(SavedPiece::Failed(why)));
             if last.is_some_and(|last| reader.put(last, PATIENCE)) {
                 reader.linger(PATIENCE);
@@ -66,8 +69,5 @@ fn read(
         is_wanted
     });
     let saved = saved.map_err(|row| row.to_string())?;
-    if rows.has_failed() {
-        return Err("a row cannot be read: see the node's log".into());
-    }
     Ok(saved.map(|Saved { keys, digests }| SavedPiece::End { keys, digests }))
 }

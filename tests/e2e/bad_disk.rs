@@ -20,7 +20,7 @@ use crate::reply::Reply;
 use crate::resp::{Client, request};
 use crate::talk::eventually;
 
-const KEYS: usize = 4000;
+pub(crate) const KEYS: usize = 4000;
 /// Values with which the log fits one segment.
 const SMALL: usize = 1000;
 /// Values with which it does not.
@@ -199,11 +199,11 @@ fn others_serve(cluster: &Cluster, value_bytes: usize) {
 }
 
 /// Not of one letter, so that a mistake in an offset shows.
-fn value(n: usize, bytes: usize) -> Vec<u8> {
+pub(crate) fn value(n: usize, bytes: usize) -> Vec<u8> {
     format!("{n}:").bytes().cycle().take(bytes).collect()
 }
 
-fn write_all(nodes: &Nodes, value_bytes: usize) {
+pub(crate) fn write_all(nodes: &Nodes, value_bytes: usize) {
     let mut client = nodes.client(1);
     for some in (0..KEYS).collect::<Vec<_>>().chunks(50) {
         let mut bytes = Vec::new();
@@ -221,7 +221,7 @@ fn write_all(nodes: &Nodes, value_bytes: usize) {
     }
 }
 
-fn all_is_there(nodes: &Nodes, node: u16, value_bytes: usize) {
+pub(crate) fn all_is_there(nodes: &Nodes, node: u16, value_bytes: usize) {
     let mut client = nodes.client(node);
     for n in 0..KEYS {
         let reply = client.command(&["GET", &format!("disk:{n}")]);
@@ -263,7 +263,7 @@ fn segments(folder: &Path) -> Vec<Segment> {
     segments
 }
 
-fn overwrite(path: &Path, at: u64, bytes: usize) {
+pub(crate) fn overwrite(path: &Path, at: u64, bytes: usize) {
     let file = fs::OpenOptions::new().write(true).open(path).expect("a segment");
     file.write_all_at(&vec![0xa5; bytes], at).expect("it can be written");
     file.sync_all().expect("synced");

@@ -39,6 +39,7 @@ mod witnesses;
 
 mod as_redis;
 mod backups;
+mod bad_block;
 mod bad_disk;
 mod bad_quic;
 mod bad_resp;

@@ -270,6 +270,7 @@ impl Driver {
             }
             Event::StatePersisted(index) => self.state_persisted(index, now.mono, out),
             Event::SnapshotSent { peer, installed } => self.raft.report_snapshot(peer, installed),
+            Event::StateUnreadable => self.let_another_send(now.mono),
             Event::SnapshotInstalled(meta, applied) => {
                 self.snapshot_installed(meta, applied, now.mono, out);
             }

@@ -96,6 +96,8 @@ pub enum Event {
         /// It installed the snapshot.
         installed: bool,
     },
+    /// The state could not be read for a snapshot or a long reply.
+    StateUnreadable,
     /// A snapshot received here is durably installed.
     SnapshotInstalled(SnapshotMeta, Applied),
     /// Nothing gets through to a peer at the moment.

@@ -14,7 +14,11 @@ use crate::raft::{self, SnapshotMeta};
 use crate::rows::RowGeneration;
 use actix::prelude::*;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 use tokio::sync::OwnedSemaphorePermit;
+
+/// Before a snapshot that could not be read is tried again, here or by the next leader, whose disk may be no better.
+const UNREADABLE_PAUSE: Duration = Duration::from_secs(3);
 
 impl GroupActor {
     /// A peer needs a snapshot. One that is on its way to it goes on; else, when it is the peer's turn, a
@@ -75,7 +79,15 @@ impl GroupActor {
                 };
                 let (addr, metrics) = (context.address(), self.metrics.clone());
                 actix_rt::spawn(async move {
-                    let Some(installed) = transfer.run().await else { return };
+                    let installed = match transfer.run().await {
+                        Ok(installed) => installed,
+                        Err(snapshots::Trouble::Superseded) => return,
+                        Err(snapshots::Trouble::Store(_)) => {
+                            tokio::time::sleep(UNREADABLE_PAUSE).await;
+                            addr.do_send(Event::StateUnreadable.into());
+                            false
+                        }
+                    };
                     if installed {
                         metrics.snapshots_sent.increment(1);
                         Counter::SnapshotsSent.add(1);

@@ -4,6 +4,7 @@ mod backlog;
 mod log;
 mod members;
 mod reads;
+mod snapshots;
 
 use super::driver::Driver;
 use super::event::{Applied, ApplyItem, Effects, Event, Fullness, Leaver, Now, Proposed, ReplyTo};

@@ -48,13 +48,15 @@ impl NodeSink {
         fatal: Fatal,
     ) -> Self {
         let (waiting, metrics) = (VecDeque::new(), ApplyMetrics::new());
-        let (askers, nodes) = (shared.clone(), shared.clone());
+        let (askers, nodes, groups) = (shared.clone(), shared.clone(), shared.clone());
         let life = move |asker| {
             let (ReplyTo::Node(node), health) = (asker, nodes.health()) else { return None };
             health.boot(node).filter(|_| !health.is_lost(node))
         };
         let tell = move |to, answer| askers.deliver(to, vec![answer]);
-        let readings = Readings::new(Arc::new(tell), Box::new(life));
+        // If its mailbox is full, the client's next try tells it.
+        let alarm = move |group| _ = groups.try_send(group, Event::StateUnreadable);
+        let readings = Readings::new(Arc::new(tell), Box::new(life), Arc::new(alarm));
         Self {
             shared,
             state,

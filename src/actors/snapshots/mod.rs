@@ -21,6 +21,6 @@ mod view;
 
 pub use pace::Pace;
 pub use sending::{Patience, SendEnd, SendStep, Sending};
-pub(crate) use transfer::{Transfer, answer};
+pub(crate) use transfer::{Transfer, Trouble, answer};
 pub use transfers::Transfers;
 pub use view::View;

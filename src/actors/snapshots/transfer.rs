@@ -51,15 +51,16 @@ pub(crate) struct Transfer {
 }
 
 /// How a transfer ended otherwise than [`Sending`] can say.
-enum Trouble {
+pub(crate) enum Trouble {
     /// Another took its place; that one reports.
     Superseded,
+    /// The view cannot be read.
     Store(String),
 }
 
 impl Transfer {
-    /// Sends it; whether the receiver has installed it. `None`: another transfer took this one's place.
-    pub(crate) async fn run(mut self) -> Option<bool> {
+    /// Sends it; whether the receiver has installed it.
+    pub(crate) async fn run(mut self) -> Result<bool, Trouble> {
         let (group, peer, index) = (self.group, self.peer, self.meta.index);
         let shared = self.shared.clone();
         let mut place = shared.transfers.begin((group, peer), index);
@@ -87,13 +88,13 @@ impl Transfer {
             }
             Err(Trouble::Superseded) => {
                 tracing::info!(%group, %peer, bytes, "another snapshot took this one's place");
-                return None;
             }
-            Err(Trouble::Store(ref trouble)) => {
-                tracing::warn!(%group, %peer, bytes, "snapshot not installed: {trouble}");
-            }
+            Err(Trouble::Store(ref trouble)) => tracing::error!(
+                %group, %peer, bytes,
+                "snapshot not sent; another voter gets the lead, if one can have it: {trouble}"
+            ),
         }
-        Some(matches!(ended, Ok(SendEnd::Installed)))
+        ended.map(|end| end == SendEnd::Installed)
     }
 
     fn now(&self) -> MonoMillis {

@@ -17,8 +17,9 @@ use crate::look::look;
 use crate::reach::{Reach, refused};
 use eraft::ids::Bucket;
 use eraft::kv::migration::Ranges;
+use eraft::net::message::SavedPiece;
 use eraft::report::table::bytes;
-use fetch::{ANSWER, Fetches};
+use fetch::{ANSWER, Fetches, Unreadable};
 use folder::Folder;
 pub(crate) use folder::{Chain, check};
 pub(crate) use manifest::Manifest;
@@ -39,7 +40,7 @@ pub(crate) async fn run(reach: &Reach, backup: &Backup) -> Result<Answer, Troubl
     }
     base.as_ref().map_or(Ok(()), Chain::look)?;
     let base = base.as_ref().map(Chain::newest);
-    let seen = look(reach, ANSWER.min(reach.timeout)).await?;
+    let mut seen = look(reach, ANSWER.min(reach.timeout)).await?;
     let cluster = seen.said.iter().find_map(|(_, status)| status.as_ref().ok()?.cluster);
     let cluster = cluster.map(|cluster| cluster.to_string()).unwrap_or_default();
     if base.is_some_and(|(_, base)| base.cluster != cluster) {
@@ -49,16 +50,29 @@ pub(crate) async fn run(reach: &Reach, backup: &Backup) -> Result<Answer, Troubl
     let subject =
         (cluster.clone(), base.map(|(_, base)| format!("{} {}", base.checksum, base.taken)));
     let folder = Folder::begin(&backup.folder)?;
-    let earlier = unfinished(reach, &folder, &subject, &known).await?;
-    let goes_on = earlier.is_some();
-    let mut output = Output::new(folder.files()?, earlier.unwrap_or_default(), rate)?;
-    if !goes_on {
-        match moment::name(reach, &seen).await? {
-            Ok(moment) => output.note(Note::Begun(subject, moment))?,
-            Err(why) => return refused(reach, &why),
+    let mut earlier = unfinished(reach, &folder, &subject, &known).await?;
+    let mut damaged = Vec::new();
+    let (output, goes_on) = loop {
+        let goes_on = earlier.is_some();
+        let mut output = Output::new(folder.files()?, earlier.take().unwrap_or_default(), rate)?;
+        if !goes_on {
+            match moment::name(reach, &seen, &damaged).await? {
+                Ok(moment) => output.note(Note::Begun(subject.clone(), moment))?,
+                Err(why) => return refused(reach, &why),
+            }
         }
-    }
-    let output = Fetches::new(reach, &output.notes, &known)?.run(output).await?;
+        match Fetches::new(reach, &output.notes, &known)?.run(output).await? {
+            Ok(output) => break (output, goes_on),
+            Err(Unreadable(group, node)) => {
+                say(&format!(
+                    "{group} at {node}: {}; beginning anew without it",
+                    SavedPiece::UNREADABLE
+                ));
+                damaged.push((group, node));
+            }
+        }
+        seen = look(reach, ANSWER.min(reach.timeout)).await?;
+    };
     let (Notes { moment, keys, digests, .. }, length, checksum) = output.finish()?;
     let since = base.map(|(dir, base)| Since {
         dir: folder.name_of(dir),

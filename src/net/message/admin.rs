@@ -203,6 +203,11 @@ pub enum SavedPiece {
     Failed(String),
 }
 
+impl SavedPiece {
+    /// Why it has failed, if another replica may do better.
+    pub const UNREADABLE: &str = "a row cannot be read: see the node's log";
+}
+
 /// How far a replica is that is compared with others.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Comparison {

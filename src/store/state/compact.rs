@@ -15,6 +15,7 @@
 
 use super::reclaim;
 use super::space::KEPT_BYTES;
+use super::store::StateError;
 use super::tables::{Share, Tables};
 use super::trickle;
 use crate::limits;
@@ -234,6 +235,10 @@ impl Worker<'_> {
                     Next::Pause(FULL_PAUSE)
                 }
                 Err(error) => {
+                    let error = match error {
+                        lsm_tree::Error::Io(error) => error.to_string(),
+                        damage => StateError::Unreadable(damage.to_string()).to_string(),
+                    };
                     tracing::error!(%error, "state store: compaction failed");
                     let _ = self.shared.failure.set(format!("compaction failed: {error}"));
                     return;

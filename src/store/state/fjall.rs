@@ -40,7 +40,7 @@ use crate::limits;
 use crate::lock::locked;
 use ::fjall::{AbstractTree, Database, Keyspace, OwnedWriteBatch, PersistMode};
 use bytes::Bytes;
-use failure::fatal;
+use failure::{fatal, unreadable};
 use lsm_tree::{InternalValue, SeqNo, ValueType};
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
@@ -366,7 +366,7 @@ impl StateStore for FjallStore {
             false => self.editions.newest().runs.find(key, hash),
         };
         self.slowness.count(begun.elapsed());
-        given(key, row.map_err(fatal)?)
+        given(key, row.map_err(unreadable)?)
     }
 
     fn waits_for_disk(&self) -> bool {

@@ -71,7 +71,7 @@ pub(super) fn unpack(key: &[u8], stored: &[u8]) -> Result<Option<Bytes>, StateEr
     if !is_packed(key, stored) {
         return Ok(None);
     }
-    let damaged = || StateError::Fatal("a packed row is damaged".to_owned());
+    let damaged = || StateError::Unreadable("a packed row is damaged".to_owned());
     let (header, rest) = stored.split_at_checked(HEADER).ok_or_else(damaged)?;
     let length = u32::from_le_bytes(header[1..].try_into().map_err(|_| damaged())?) as usize;
     // LZ4 packs to a 255th at best.

@@ -27,6 +27,12 @@ pub enum StateError {
     /// What is on disk from here on cannot be known; the process has to end and start again.
     #[error("the state store failed and takes no more writes: {0}")]
     Fatal(String),
+    /// A read has failed; others may succeed.
+    #[error(
+        "a table cannot be read ({0}); if that stays so after a restart, look after this disk, and move \
+         the folder `state` away while the node is stopped: its replicas then fetch all data from the others"
+    )]
+    Unreadable(String),
 }
 
 /// Why a store did not open.

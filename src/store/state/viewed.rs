@@ -39,7 +39,7 @@ impl Viewed {
 
     fn fail(&self, error: impl std::fmt::Display) {
         if !self.has_failed.replace(true) {
-            tracing::error!("a row cannot be read: {error}");
+            tracing::error!("a long read fails: {error}");
         }
     }
 }

@@ -5,6 +5,7 @@ use crate::actors::group::event::{Effects, Offer, SnapshotUse};
 use crate::actors::group::freshness::Freshness;
 use crate::ids::{Index, NodeId, Term};
 use crate::raft::{Membership, ProgressState, SnapshotMeta};
+use crate::time::MonoMillis;
 
 impl Driver {
     /// What a view of the state at `applied`, where `membership` is in force, stands for, if the log still
@@ -36,7 +37,22 @@ impl Driver {
         self.raft.status().peers.iter().any(|one| one.id == peer && owes(one.state))
     }
 
+    /// Hands the lead to the first voter that can have it. To fail as a replica might cost the group its majority.
+    pub(super) fn let_another_send(&mut self, now: MonoMillis) {
+        for peer in self.raft.status().peers {
+            if peer.active && self.neighbours.is_fit(peer.id) {
+                self.transfer(peer.id, now);
+            }
+        }
+    }
+
     pub(super) fn snapshot_offered(&mut self, offer: Offer, out: &mut Effects) {
+        // Its sender may lead again, and go on with the same view: a refusal would end that.
+        if offer.term < self.raft.term()
+            && self.use_of_snapshot(offer.from, offer.term, &offer.meta) == SnapshotUse::NotNow
+        {
+            return;
+        }
         match self.raft.snapshot_offered(offer.from, offer.term, &offer.meta) {
             Ok(wanted) => {
                 if wanted {

@@ -5,7 +5,7 @@ use super::output::Output;
 use crate::answer::{Trouble, say};
 use crate::reach::Reach;
 use eraft::codec;
-use eraft::ids::{Bucket, GroupId};
+use eraft::ids::{Bucket, GroupId, NodeId};
 use eraft::net::message::{AdminRequest, AdminResponse, SavedPiece, SavedPlan};
 use eraft::net::quic;
 use std::collections::BTreeMap;
@@ -24,6 +24,9 @@ const PATIENCE: Duration = Duration::from_secs(60);
 const REMINDER: Duration = Duration::from_secs(60);
 const PAUSE: Duration = Duration::from_millis(50);
 
+/// A replica that has met a row which it cannot read.
+pub(super) struct Unreadable(pub(super) GroupId, pub(super) NodeId);
+
 /// The groups of which something is still to come.
 pub(super) struct Fetches(Vec<Fetch>);
 
@@ -39,6 +42,7 @@ impl Fetches {
             let node = quic::Client::new(&one.address, &reach.identity, Some(one.node), None);
             Ok(Fetch {
                 node: node.map_err(|error| Trouble::new(error.to_string()))?,
+                at: one.node,
                 group: one.group,
                 name: notes.moment.name,
                 number: notes.pieces.get(&one.group).copied().unwrap_or_default(),
@@ -60,7 +64,7 @@ impl Fetches {
         !self.0.is_empty()
     }
 
-    pub(super) async fn run(self, output: Output) -> Result<Output, Trouble> {
+    pub(super) async fn run(self, output: Output) -> Result<Result<Output, Unreadable>, Trouble> {
         let within = output.notes.within;
         let output = Arc::new(Mutex::new(output));
         let mut first = Some(output.clone().lock_owned().await);
@@ -71,15 +75,19 @@ impl Fetches {
         }
         drop(first);
         while let Some(done) = fetching.join_next().await {
-            done.map_err(|error| Trouble::new(error.to_string()))??;
+            if let Err(unreadable) = done.map_err(|error| Trouble::new(error.to_string()))?? {
+                fetching.shutdown().await;
+                return Ok(Err(unreadable));
+            }
         }
-        Ok(Arc::into_inner(output).expect("all have ended").into_inner())
+        Ok(Ok(Arc::into_inner(output).expect("all have ended").into_inner()))
     }
 }
 
 /// One group.
 struct Fetch {
     node: quic::Client,
+    at: NodeId,
     group: GroupId,
     name: u64,
     /// Of its next piece.
@@ -93,7 +101,7 @@ impl Fetch {
         mut self,
         output: Arc<Mutex<Output>>,
         mut held: Option<OwnedMutexGuard<Output>>,
-    ) -> Result<(), Trouble> {
+    ) -> Result<Result<(), Unreadable>, Trouble> {
         let group = self.group;
         loop {
             let piece = self.piece().await?;
@@ -107,7 +115,10 @@ impl Fetch {
                     held = goes_on.then_some(output);
                 }
                 SavedPiece::End { keys, digests } => {
-                    return output.note(Note::End { group, keys, digests });
+                    return output.note(Note::End { group, keys, digests }).map(Ok);
+                }
+                SavedPiece::Failed(why) if why == SavedPiece::UNREADABLE => {
+                    return Ok(Err(Unreadable(group, self.at)));
                 }
                 SavedPiece::Failed(why) => return Err(self.trouble(&why)),
                 SavedPiece::Later | SavedPiece::Unknown => unreachable!("these are waited for"),

@@ -35,9 +35,13 @@ pub(super) struct Replica {
     pub(super) ahead: i64,
 }
 
-/// Has all groups name one; or why the cluster refuses that.
-pub(super) async fn name(reach: &Reach, seen: &Seen) -> Result<Result<Moment, String>, Trouble> {
-    let mut replicas = replicas(seen)?;
+/// Has all groups name one, at replicas that are not `damaged`; or why the cluster refuses that.
+pub(super) async fn name(
+    reach: &Reach,
+    seen: &Seen,
+    damaged: &[(GroupId, NodeId)],
+) -> Result<Result<Moment, String>, Trouble> {
+    let mut replicas = replicas(seen, damaged)?;
     let mut trouble = String::new();
     for attempt in 0..TRIES_MAX {
         // A new name, asked once: a replica that lags still has the moment of the try before, which is of no use.
@@ -65,7 +69,7 @@ pub(super) async fn name(reach: &Reach, seen: &Seen) -> Result<Result<Moment, St
 
 /// One of each data group that keeps up with it: a follower if there is one, since leaders have more to do, and on
 /// nodes that read little else.
-fn replicas(seen: &Seen) -> Result<Vec<Replica>, Trouble> {
+fn replicas(seen: &Seen, damaged: &[(GroupId, NodeId)]) -> Result<Vec<Replica>, Trouble> {
     let table = seen.table.as_ref().map_err(|why| {
         Trouble::new(format!("the config table is not known: {why}; see `eraftctl status`"))
     })?;
@@ -78,6 +82,7 @@ fn replicas(seen: &Seen) -> Result<Vec<Replica>, Trouble> {
             let (node, status) = (id(said)?, said.1.as_ref().ok()?);
             let own = status.groups.iter().find(|one| one.group == *group)?;
             let rank = match &*own.role {
+                _ if damaged.contains(&(*group, node)) => return None,
                 "follower" | "observer" => 1,
                 "leader" => 0,
                 _ => return None,
@@ -91,7 +96,7 @@ fn replicas(seen: &Seen) -> Result<Vec<Replica>, Trouble> {
         });
         let Some((_, best)) = replicas.max_by_key(|(rank, _)| *rank) else {
             return Err(Trouble::new(format!(
-                "{group} has no replica that answers: see `eraftctl status`"
+                "{group} has no replica that answers and can be read: see `eraftctl status`"
             )));
         };
         *reads.entry(best.node).or_default() += 1;

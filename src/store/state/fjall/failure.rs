@@ -1,4 +1,4 @@
-//! What fjall's errors mean to us: the store cannot go on.
+//! What fjall's errors mean to us.
 
 use crate::store::state::store::StateError;
 
@@ -9,4 +9,8 @@ pub(super) fn fatal(error: impl Into<::fjall::Error>) -> StateError {
         }
         error => error.to_string(),
     })
+}
+
+pub(super) fn unreadable(error: impl std::fmt::Display) -> StateError {
+    StateError::Unreadable(error.to_string())
 }

@@ -1,6 +1,6 @@
 //! The store's rows at one moment.
 
-use super::failure::fatal;
+use super::failure::unreadable;
 use crate::store::state::edition::Edition;
 use crate::store::state::key;
 use crate::store::state::packed::unpack;
@@ -30,7 +30,7 @@ impl StateView for FjallView {
         let begun = Instant::now();
         let row = self.edition.find(key, key::hash(key), self.bound);
         self.slowness.count(begun.elapsed());
-        given(key, row.map_err(fatal)?)
+        given(key, row.map_err(unreadable)?)
     }
 
     fn waits_for_disk(&self) -> bool {
@@ -48,7 +48,7 @@ impl StateView for FjallView {
         each: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), StateError> {
         for row in self.edition.range(from, to, self.bound) {
-            let InternalValue { key, value } = row.map_err(fatal)?;
+            let InternalValue { key, value } = row.map_err(unreadable)?;
             let unpacked = unpack(&key.user_key, &value)?;
             if !each(&key.user_key, unpacked.as_deref().unwrap_or(&value)) {
                 break;
