@@ -23,6 +23,13 @@ impl Comparisons {
         *locked(&self.table) = Some(table.clone());
     }
 
+    /// A replica is gone. The next one of the config group may be of an era with lower versions.
+    pub(crate) fn forget(&self, group: GroupId) {
+        if group == GroupId::CONFIG {
+            *locked(&self.table) = None;
+        }
+    }
+
     /// The config group's replica as it is now. Its version stands for the entry.
     pub(crate) fn of_table(&self) -> Comparison {
         let table = locked(&self.table).clone();
@@ -64,6 +71,20 @@ impl Comparisons {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::actors::shared::Shared;
+    use crate::ids::NodeId;
+    use crate::shard::local_plan;
+
+    #[test]
+    fn the_table_goes_with_its_replica() {
+        let shared = Shared::new(NodeId(1));
+        let table = Table::found(&local_plan(3, 1)).unwrap();
+        shared.comparisons.set_table(&Arc::new(table));
+        shared.remove_replica(GroupId(1));
+        assert!(matches!(shared.comparisons.of_table(), Comparison::Read { .. }));
+        shared.remove_replica(GroupId::CONFIG);
+        assert_eq!(shared.comparisons.of_table(), Comparison::Reading);
+    }
 
     #[test]
     fn who_was_displaced_is_told() {

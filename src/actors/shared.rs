@@ -312,6 +312,7 @@ impl Shared {
     /// A replica is no more.
     pub fn remove_replica(&self, group: GroupId) {
         self.groups.write().expect("no panic while held").remove(&group);
+        self.comparisons.forget(group);
         self.revision.fetch_add(1, Ordering::Release);
     }
 

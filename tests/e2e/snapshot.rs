@@ -126,6 +126,13 @@ fn no_copy_stays_out_of_date_while_a_replica_waits_for_its_turn() {
         cache.comes_to("new");
     }
     assert!(total(&cluster, 3, "eraft_snapshots_installed_total") == 0.0, "they came too soon");
+
+    // The turn passes on at once if the replica that has it is removed.
+    let status = cluster.status();
+    let is_sent = |group: &&Group| group.replicas.iter().any(|it| it.snapshot_percent.is_some());
+    let first = status.data_groups().find(is_sent).expect("one has the turn").id.to_string();
+    ctl(&cluster, &["--timeout", "60", "replica", "remove", &first, "3", "--wait"]);
+    eventually("the transfer is refused", || cluster.log_of(1).contains("does not want it"));
 }
 
 #[test]

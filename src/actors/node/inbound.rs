@@ -18,6 +18,7 @@ use crate::actors::porter;
 use crate::actors::redis::{Registry, clients};
 use crate::actors::router::{Router, worker_of};
 use crate::actors::shared::Shared;
+use crate::actors::snapshots;
 use crate::actors::tallies::Counter;
 use crate::age::Memory;
 use crate::codec;
@@ -293,8 +294,18 @@ impl NodeInbound {
 
     fn bulk(&self, from: NodeId, frame: SnapshotFrame) {
         if frame.is_for_receiver() && self.shared.kinship_of(from).counts() {
+            let refusal = match frame {
+                SnapshotFrame::Offer { group, view, .. } => {
+                    Some(SnapshotFrame::Refused { group, view })
+                }
+                _ => None,
+            };
             // Full: the chunk is missed when the next one comes, or the sender asks.
-            let _ = self.shared.try_send(frame.group(), GroupMessage::Snapshot(from, frame));
+            let sent = self.shared.try_send(frame.group(), GroupMessage::Snapshot(from, frame));
+            // It was removed meanwhile. The snapshots of other groups wait for the end of this one.
+            if let (Err(Undelivered::NoReplica), Some(refusal)) = (sent, refusal) {
+                snapshots::answer(&self.shared, from, refusal);
+            }
         }
     }
 }
