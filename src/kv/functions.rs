@@ -245,10 +245,18 @@ impl Spreading {
     /// What to send next; `None` when all have them.
     #[must_use]
     pub fn question(&self) -> Option<FunctionCommand> {
+        self.question_among(|_| true)
+    }
+
+    /// The same as far as these buckets go.
+    pub fn question_among(&self, counts: impl Fn(Bucket) -> bool) -> Option<FunctionCommand> {
         Some(match &self.libraries {
             None => FunctionCommand::Fetch,
             Some(libraries) if libraries.version == self.everywhere => return None,
-            Some(libraries) => FunctionCommand::Adopt(*self.left.first()?, libraries.clone()),
+            Some(libraries) => FunctionCommand::Adopt(
+                *self.left.iter().find(|it| counts(**it))?,
+                libraries.clone(),
+            ),
         })
     }
 

@@ -314,6 +314,12 @@ impl Table {
         self.owners.ranges_of(group, Bounds::Desired).iter().map(|range| range.count()).sum()
     }
 
+    /// The groups that have reported buckets as theirs.
+    #[must_use]
+    pub fn owning_groups(&self) -> BTreeSet<GroupId> {
+        self.owners.runs().iter().filter_map(|run| Some(run.owner.actual?.group)).collect()
+    }
+
     /// The groups that own buckets or are to get some. Others may be away, and no key is missed.
     #[must_use]
     pub fn needed_groups(&self) -> BTreeSet<GroupId> {

@@ -49,6 +49,19 @@ fn every_group_has_them_also_one_that_joins_later() {
     assert_answers(&mut cluster.client(1), 2);
 }
 
+#[test]
+fn a_lost_group_keeps_a_change_from_no_other() {
+    let cluster = Cluster::start_calm();
+    ctl(&cluster, &["group", "create", "3", "--replicas", "3", "--wait"]);
+    // Before those of group 2.
+    ctl(&cluster, &["move", "1", "3", "--wait"]);
+    cluster.kill(3);
+    let mut client = cluster.client(1);
+    let told = client.command(&["FUNCTION", "LOAD", &library(1)]).to_string();
+    assert!(told.contains("not all groups have the functions yet"), "{told}");
+    assert_answers(&mut client, 1);
+}
+
 #[tokio::test]
 async fn a_change_that_a_dying_node_has_left_half_done_is_ended() {
     let cluster = Cluster::start();

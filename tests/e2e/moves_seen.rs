@@ -23,6 +23,7 @@ use crate::reply::Reply;
 use crate::resp::Client;
 use crate::scale;
 use crate::stop::Stop;
+use crate::talk::{eventually, says};
 
 /// For whatever has to wait for an election or for data, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -270,6 +271,28 @@ fn one_stuck_move_blocks_no_other() {
     check(&mut nodes.client(1), &tallies);
     let all = nodes.client(1).line("DBSIZE").integer() as usize;
     adds_up(&nodes, all);
+}
+
+#[test]
+fn a_lost_group_that_was_to_get_buckets_keeps_back_nothing() {
+    const KEYS: usize = 100;
+    let cluster = Cluster::start();
+    cluster.wait_until_whole(LIMIT);
+    ctl(&cluster, &["group", "create", "3", "--replicas", "3", "--wait"]);
+    fill(&cluster, KEYS);
+    ctl(&cluster, &["rate", "1MB"]);
+    ctl(&cluster, &["move", "3300-3301", "3"]);
+    wait_for_move(&cluster, 1, "some of it has come", |one| bytes(one) > 0);
+    cluster.kill(3);
+    cluster.wait_for_status("the others lead", LIMIT, |status| {
+        (0..3).all(|id| status.group(id).leader.is_some_and(|leader| leader != 3))
+    });
+    ctl(&cluster, &["--timeout", "30", "move", "3301", "2", "--wait"]);
+    let mut client = cluster.client(1);
+    eventually("all keys are counted", || client.line("DBSIZE") == Reply::Integer(KEYS as i64));
+    let name = client.command(&["SCRIPT", "LOAD", "return 1"]).text();
+    says(&mut client, &format!("SCRIPT EXISTS {name}"), "1");
+    says(&mut client, "FLUSHALL", "+OK");
 }
 
 #[test]

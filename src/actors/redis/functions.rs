@@ -37,11 +37,23 @@ pub(super) async fn run(caller: &Caller, mut command: FunctionCommand) -> Reply 
     if is_repeated && reply == no_library().into() { Reply::Ok } else { reply }
 }
 
+/// A group that is not reached keeps them from no other.
 async fn spread(router: &Router, spreading: &mut Spreading) -> Result<(), ReplyError> {
-    while let Some(question) = spreading.question() {
-        spreading.hear(&ask(router, question).await)?;
+    let (mut unreached, mut outcome) = (Vec::new(), Ok(()));
+    while let Some(question) =
+        spreading.question_among(|it| !unreached.contains(&router.group_of(it)))
+    {
+        let (bucket, is_first) = (question.bucket(), question == FunctionCommand::Fetch);
+        match spreading.hear(&ask(router, question).await) {
+            Ok(()) => {}
+            Err(error) if is_first => return Err(error),
+            Err(error) => {
+                unreached.push(router.group_of(bucket));
+                outcome = Err(error);
+            }
+        }
     }
-    Ok(())
+    outcome
 }
 
 /// Ends what nodes have left half done. Who leads the deciding group spreads its libraries anew when it has come to

@@ -74,12 +74,12 @@ pub(super) async fn script(caller: &Caller, command: ScriptCommand) -> Reply {
         caller.port.registry.texts.forget();
     }
     let Some(routing) = caller.router.routing() else { return no_table().into() };
-    let groups = if let ScriptCommand::Exists(_) = command {
+    let mut groups = all_groups(caller, routing.table());
+    if let ScriptCommand::Exists(_) = command {
         // Those that have no buckets and get none run no scripts, and so know only what was loaded.
-        routing.table().needed_groups().into_iter().collect()
-    } else {
-        all_groups(caller, routing.table())
-    };
+        let needed = routing.table().needed_groups();
+        groups.retain(|group| needed.contains(group));
+    }
     let replies = match ask(caller, groups, Command::Script(command)).await {
         Ok(replies) => replies,
         Err(trouble) => return trouble,

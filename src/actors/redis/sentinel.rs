@@ -91,10 +91,7 @@ pub(super) fn serves(shared: &Shared) -> bool {
     let Some(routing) = shared.routing() else { return false };
     let reaches = |group: &GroupId| standing::reaches(shared, *group);
     let table = routing.table();
-    let reaches_keys = || {
-        let owners = table.owners.runs().iter().filter_map(|run| Some(run.owner.actual?.group));
-        BTreeSet::from_iter(owners).iter().any(reaches)
-    };
+    let reaches_keys = || table.owning_groups().iter().any(reaches);
     (table.needed_groups().iter().all(reaches) || reaches(&GroupId::CONFIG) && reaches_keys())
         && standing::knows_users(shared)
 }

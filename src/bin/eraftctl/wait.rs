@@ -88,7 +88,7 @@ async fn missing(reach: &Reach, goal: &Goal, table: &Table) -> Result<Option<Str
         if !held.is_empty() {
             let groups: Vec<String> = held.iter().map(|group| group.0.to_string()).collect();
             return Ok(Some(format!(
-                "node {} is still a member of {} groups: {}",
+                "node {} is still a member of {} groups, or they have no leader to ask: {}",
                 node.0,
                 held.len(),
                 groups.join(", ")

@@ -149,8 +149,8 @@ impl Moves {
         outgoing.find(|(_, outgoing)| outgoing.ranges.contains(bucket)).map(|(number, _)| *number)
     }
 
-    /// Moves that have begun here and that a newer table does not want any more: their destination may never
-    /// have heard of them. Each may be canceled, which is refused after the hand-off.
+    /// Moves that have begun here and that a newer table does not want whole any more: their destination may be away,
+    /// or never have heard of them. Each may be canceled, which is refused after the hand-off.
     #[must_use]
     pub fn unwanted(
         &self,
@@ -160,7 +160,7 @@ impl Moves {
         let is_one = |outgoing: &Outgoing| {
             outgoing.phase == OutgoingPhase::Moving
                 && outgoing.table < table
-                && !outgoing.ranges.buckets().any(|bucket| desired(bucket) == Some(outgoing.to))
+                && outgoing.ranges.buckets().any(|bucket| desired(bucket) != Some(outgoing.to))
         };
         self.outgoing().filter(|(_, outgoing)| is_one(outgoing)).map(|(number, _)| number).collect()
     }

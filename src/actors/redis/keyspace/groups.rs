@@ -1,8 +1,8 @@
 //! The groups that a port speaks for: how they are asked, and how many keys they have.
 
 use crate::actors::redis::caller::Caller;
+use crate::actors::redis::cluster;
 use crate::actors::redis::scans::Scope;
-use crate::actors::redis::{cluster, standing};
 use crate::actors::router::{Mode, Target, trouble_reply};
 use crate::ids::GroupId;
 use crate::kv::parse::Split;
@@ -19,11 +19,18 @@ pub(super) fn no_table() -> ReplyError {
     ReplyError::new("CLUSTERDOWN", "the cluster has no table yet")
 }
 
-/// The data groups, except those without buckets that are out of reach: one that has left stays in the table.
+/// The data groups, except those that have neither buckets nor a leader: one that has left stays in the table, and
+/// one that is to get some may be lost.
 pub(super) fn all_groups(caller: &Caller, table: &Table) -> Vec<GroupId> {
-    let (needed, shared) = (table.needed_groups(), caller.router.shared());
+    let (owners, shared) = (table.owning_groups(), caller.router.shared());
+    let (boards, health) = (shared.boards(), shared.health());
+    let is_led = |group: GroupId| {
+        let leader = boards.get(&group).and_then(|board| board.leader());
+        let leader = leader.or_else(|| shared.finding.guesses.claimant(group));
+        leader.is_some_and(|node| node == shared.node || health.is_well(node))
+    };
     let all = table.data_groups().map(|(group, _)| group);
-    all.filter(|group| needed.contains(group) || standing::reaches(&shared, *group)).collect()
+    all.filter(|group| owners.contains(group) || is_led(*group)).collect()
 }
 
 /// The groups this port speaks for.
