@@ -1,8 +1,8 @@
 //! The native client: reads and writes keys over QUIC, each write exactly once.
 //!
 //! A [`Client`] knows some nodes and asks the one that answers first; any node will do, since nodes carry a
-//! command on to its group's leader. Every write is numbered in the client's session, and a retry, at this
-//! node or another, carries the same number: the group applies it once and gives the first reply again.
+//! command on to its group's leader. Every write is numbered in one of the client's sessions, and a retry, at
+//! this node or another, carries the same number: the group applies it once and gives the first reply again.
 //! That is why this client may retry where a plain Redis client may not.
 //!
 //! ```text
@@ -30,7 +30,7 @@
 //! client.append("greeting", " world").await?;
 //! assert_eq!(client.get("greeting").await?.as_deref(), Some(&b"hello world"[..]));
 //!
-//! // Clones share the session and the connections, and may be used at the same time.
+//! // Clones share the sessions and the connections, and may be used at the same time.
 //! let other = client.clone();
 //! let (one, two) = tokio::join!(client.get("greeting"), other.del(["greeting"]));
 //! # let _ = (one?, two?);

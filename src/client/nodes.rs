@@ -12,7 +12,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
-use tokio::task::JoinSet;
+use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, timeout, timeout_at};
 
 /// The pause before the next node is tried beside the ones that have not answered yet.
@@ -80,11 +80,15 @@ impl Nodes {
     ) -> Result<usize, Unreached> {
         let mut trying = JoinSet::new();
         let mut errors: Vec<RequestError> = Vec::new();
+        // Dials of nodes that another dial holds already: they would pile up for one that is dead.
+        let mut spare = Vec::new();
         loop {
             if let Some(node) = order.pop_front() {
                 let client = self.clients[node].clone();
                 let within = deadline.saturating_duration_since(Instant::now());
-                trying.spawn(async move { (node, client.connect(within).await) });
+                let is_dialed = Arc::strong_count(&client) > 2;
+                let dial = trying.spawn(async move { (node, client.connect(within).await) });
+                spare.extend(is_dialed.then_some(dial));
             }
             let until =
                 if order.is_empty() { deadline } else { deadline.min(Instant::now() + STAGGER) };
@@ -93,6 +97,7 @@ impl Nodes {
                     self.current.store(node, Relaxed);
                     // The other dials go on: else a node that is to be avoided, being connected, would always win.
                     trying.detach_all();
+                    spare.iter().for_each(AbortHandle::abort);
                     return Ok(node);
                 }
                 Ok(Some(Ok((_, Err(error))))) => errors.push(error),
@@ -175,7 +180,11 @@ mod tests {
         let addresses = [reserved(), reserved()];
         let nodes = Nodes::new(addresses.map(|at| at.to_string()).into(), &client, 0).unwrap();
         let (_avoided, within) = (bind(addresses[0]), Duration::from_secs(8));
-        assert_eq!(nodes.choose(Some(0), within).await, Ok(0), "there is no other");
+        for _ in 0..3 {
+            assert_eq!(nodes.choose(Some(0), within).await, Ok(0), "there is no other");
+        }
+        tokio::task::yield_now().await;
+        assert!(Arc::strong_count(&nodes.clients[1]) <= 2, "one dial is enough");
         let (other, begun) = (bind(addresses[1]), Instant::now());
         while other.stats().clients_connected.get() == 0 {
             assert!(begun.elapsed() < within, "that dial was given up");

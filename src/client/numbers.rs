@@ -13,12 +13,22 @@ use crate::time::UnixMillis;
 use std::collections::BTreeSet;
 use std::sync::Mutex;
 
+/// Of one client. With more, it could fill the room that a group has for the replies of all.
+const SESSIONS: usize = 8;
+
 /// See the module's first lines.
 #[derive(Debug)]
 pub(super) struct Numbers {
     /// The id of the first session; the others follow.
     client: u64,
-    sessions: Mutex<Vec<Session>>,
+    state: Mutex<State>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    sessions: [Session; SESSIONS],
+    /// Kept while it has room: only a session's own requests let groups forget its replies.
+    current: usize,
 }
 
 #[derive(Debug, Default)]
@@ -46,20 +56,18 @@ pub(super) struct Numbered<'a> {
 impl Numbers {
     /// Sessions from this client id on, which nobody else may use.
     pub(super) fn new(client: u64) -> Self {
-        Self { client, sessions: Mutex::default() }
+        Self { client, state: Mutex::default() }
     }
 
     /// Numbers a request that may be forgotten at `expires`.
     pub(super) fn take(&self, expires: UnixMillis) -> Numbered<'_> {
-        let mut sessions = locked(&self.sessions);
-        let session = sessions.iter().position(Session::has_room).unwrap_or_else(|| {
-            sessions.push(Session::default());
-            sessions.len() - 1
-        });
-        let Session { last, unanswered } = &mut sessions[session];
+        let State { sessions, current } = &mut *locked(&self.state);
+        let mut round = (*current..SESSIONS).chain(0..*current);
+        *current = round.find(|it| sessions[*it].has_room()).unwrap_or(*current);
+        let Session { last, unanswered } = &mut sessions[*current];
         *last += 1;
         unanswered.insert(*last);
-        Numbered { numbers: self, session, sequence: *last, expires }
+        Numbered { numbers: self, session: *current, sequence: *last, expires }
     }
 }
 
@@ -67,7 +75,7 @@ impl Numbered<'_> {
     /// Its name, which is the same in every retry, and what may be forgotten by now.
     pub(super) fn session(&self) -> SessionRef {
         let Self { numbers, session, sequence, expires } = *self;
-        let unanswered = &locked(&numbers.sessions)[session].unanswered;
+        let unanswered = &locked(&numbers.state).sessions[session].unanswered;
         let lowest_unanswered = *unanswered.first().expect("this one is among them");
         let client = numbers.client.wrapping_add(session as u64);
         SessionRef { client, sequence, lowest_unanswered, expires }
@@ -76,7 +84,7 @@ impl Numbered<'_> {
 
 impl Drop for Numbered<'_> {
     fn drop(&mut self) {
-        let unanswered = &mut locked(&self.numbers.sessions)[self.session].unanswered;
+        let unanswered = &mut locked(&self.numbers.state).sessions[self.session].unanswered;
         assert!(unanswered.remove(&self.sequence), "a number is given once");
     }
 }
@@ -100,5 +108,21 @@ mod tests {
         assert_eq!((fourth.session().sequence, fourth.session().lowest_unanswered), (4, 3));
         assert_eq!(fourth.session().client, 7);
         assert_eq!(third.session().lowest_unanswered, 3, "a retry makes room for itself");
+    }
+
+    #[test]
+    fn a_full_session_is_left_for_the_next_of_a_few() {
+        let numbers = Numbers::new(0);
+        let take = || numbers.take(UnixMillis(1));
+        let mut stuck = Vec::new();
+        for client in 0..SESSIONS as u64 {
+            stuck.push(take());
+            assert!((1..SESSION_REPLIES_MAX).all(|_| take().session().client == client));
+        }
+        assert_eq!(take().session().client, SESSIONS as u64 - 1);
+        stuck.remove(1);
+        assert_eq!(take().session().client, 1);
+        stuck.clear();
+        assert_eq!(take().session().client, 1, "receipts go where their writes went");
     }
 }
