@@ -23,7 +23,7 @@ impl Comparisons {
         *locked(&self.table) = Some(table.clone());
     }
 
-    /// A replica is gone. The next one of the config group may be of an era with lower versions.
+    /// A replica is gone: what it had is compared no more.
     pub(crate) fn forget(&self, group: GroupId) {
         if group == GroupId::CONFIG {
             *locked(&self.table) = None;

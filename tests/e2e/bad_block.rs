@@ -52,7 +52,7 @@ fn another_leader_sends_the_snapshot() {
 }
 
 #[test]
-fn another_leader_reads_a_long_reply() {
+fn the_last_whole_replica_reads_a_long_reply() {
     let (cluster, leader) = start();
     let (mut client, values) = (cluster.client(leader), (0..KEYS).map(|n| value(n, VALUE_BYTES)));
     let values = Vec::from_iter(values);
@@ -60,7 +60,8 @@ fn another_leader_reads_a_long_reply() {
         let words = [&b"RPUSH"[..], b"list"].into_iter().chain(some.iter().map(Vec::as_slice));
         client.try_command(&Vec::from_iter(words)).expect("it answers");
     }
-    damage(&cluster, leader);
+    let spared = if leader == 3 { 2 } else { 3 };
+    (1..=NODES).filter(|node| *node != spared).for_each(|node| damage(&cluster, node));
     let whole = Reply::Array(values.into_iter().map(Reply::Bulk).collect());
     eventually("all of the list comes", || {
         let reply = cluster.client(leader).try_command(&[b"LRANGE", b"list", b"0", b"-1"]);

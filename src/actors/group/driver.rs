@@ -109,6 +109,8 @@ pub struct Driver {
     burdened_ticks: u32,
     /// The leader that said last that it is so, and when.
     burdened_peer: Option<(NodeId, MonoMillis)>,
+    /// When it last gave up the lead because its state could not be read.
+    unreadable_at: Option<MonoMillis>,
     neighbours: Neighbours,
     /// Up to when the core has counted time.
     ticked_at: Option<MonoMillis>,
@@ -188,6 +190,7 @@ impl Driver {
             given: None,
             burdened_ticks: 0,
             burdened_peer: None,
+            unreadable_at: None,
             neighbours: Neighbours::new(group, node),
             ticked_at: None,
             log: LogSpan::of(sizes),
@@ -270,7 +273,7 @@ impl Driver {
             }
             Event::StatePersisted(index) => self.state_persisted(index, now.mono, out),
             Event::SnapshotSent { peer, installed } => self.raft.report_snapshot(peer, installed),
-            Event::StateUnreadable => self.let_another_send(now.mono),
+            Event::StateUnreadable => self.let_another_read(now.mono),
             Event::SnapshotInstalled(meta, applied) => {
                 self.snapshot_installed(meta, applied, now.mono, out);
             }

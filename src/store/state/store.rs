@@ -29,8 +29,9 @@ pub enum StateError {
     Fatal(String),
     /// A read has failed; others may succeed.
     #[error(
-        "a table cannot be read ({0}); if that stays so after a restart, look after this disk, and move \
-         the folder `state` away while the node is stopped: its replicas then fetch all data from the others"
+        "a table cannot be read ({0}); if that stays so after a restart, look after this disk; if each \
+         group here has a whole replica on another node, stop this one and move the folder `state` away: all data \
+         is fetched again"
     )]
     Unreadable(String),
 }

@@ -24,6 +24,8 @@ const PARTING_TIME_OUTS: u32 = 4;
 const OFFER_TICKS: u32 = 10;
 /// So long after it has said so, its lead has arrived, milliseconds.
 const RELIEF_MILLIS: u64 = 2_000;
+/// Between two hand-overs for a bad block: all voters may have one, and a client may ask again at once.
+const UNREADABLE_MILLIS: u64 = 10_000;
 
 impl Driver {
     /// Begins to hand the lead over, unless the heir is silent or behind: units would wait for nothing. Who
@@ -35,6 +37,23 @@ impl Driver {
         let was_held = self.raft.hurry(to);
         if could_lead(&self.raft.status(), to, was_held) {
             self.passing = Passing::Finishing { to, since: now };
+        }
+    }
+
+    /// Its state has a bad block. The lead goes round the voters, so that it comes to a whole one if there is one.
+    pub(super) fn let_another_read(&mut self, now: MonoMillis) {
+        if self.unreadable_at.is_some_and(|at| now.since(at) < UNREADABLE_MILLIS) {
+            return;
+        }
+        let mut peers = self.raft.status().peers;
+        peers.retain(|peer| peer.active && self.neighbours.is_fit(peer.id));
+        peers.sort_by_key(|peer| peer.id < self.node);
+        for peer in peers {
+            self.transfer(peer.id, now);
+            if self.passing.holds() {
+                self.unreadable_at = Some(now);
+                return;
+            }
         }
     }
 

@@ -5,7 +5,6 @@ use crate::actors::group::event::{Effects, Offer, SnapshotUse};
 use crate::actors::group::freshness::Freshness;
 use crate::ids::{Index, NodeId, Term};
 use crate::raft::{Membership, ProgressState, SnapshotMeta};
-use crate::time::MonoMillis;
 
 impl Driver {
     /// What a view of the state at `applied`, where `membership` is in force, stands for, if the log still
@@ -35,15 +34,6 @@ impl Driver {
     pub fn owes_snapshot(&self, peer: NodeId) -> bool {
         let owes = |state| matches!(state, ProgressState::Snapshot(_));
         self.raft.status().peers.iter().any(|one| one.id == peer && owes(one.state))
-    }
-
-    /// Hands the lead to the first voter that can have it. To fail as a replica might cost the group its majority.
-    pub(super) fn let_another_send(&mut self, now: MonoMillis) {
-        for peer in self.raft.status().peers {
-            if peer.active && self.neighbours.is_fit(peer.id) {
-                self.transfer(peer.id, now);
-            }
-        }
     }
 
     pub(super) fn snapshot_offered(&mut self, offer: Offer, out: &mut Effects) {
