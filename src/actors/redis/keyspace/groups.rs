@@ -1,8 +1,8 @@
 //! The groups that a port speaks for: how they are asked, and how many keys they have.
 
 use crate::actors::redis::caller::Caller;
-use crate::actors::redis::cluster;
 use crate::actors::redis::scans::Scope;
+use crate::actors::redis::{cluster, standing};
 use crate::actors::router::{Mode, Target, trouble_reply};
 use crate::ids::GroupId;
 use crate::kv::parse::Split;
@@ -19,8 +19,8 @@ pub(super) fn no_table() -> ReplyError {
     ReplyError::new("CLUSTERDOWN", "the cluster has no table yet")
 }
 
-/// The data groups, except those that have neither buckets nor a leader: one that has left stays in the table, and
-/// one that is to get some may be lost.
+/// The data groups, except those without buckets that seem lost: one that has left stays in the table, and one that is
+/// to get some need not answer for them yet.
 pub(super) fn all_groups(caller: &Caller, table: &Table) -> Vec<GroupId> {
     let (owners, shared) = (table.owning_groups(), caller.router.shared());
     let (boards, health) = (shared.boards(), shared.health());
@@ -29,8 +29,10 @@ pub(super) fn all_groups(caller: &Caller, table: &Table) -> Vec<GroupId> {
         let leader = leader.or_else(|| shared.finding.guesses.claimant(group));
         leader.is_some_and(|node| node == shared.node || health.is_well(node))
     };
+    // Its election is waited for: it has got its scripts with the first page of a move.
+    let is_electing = |it| table.needed_groups().contains(&it) && standing::reaches(&shared, it);
     let all = table.data_groups().map(|(group, _)| group);
-    all.filter(|group| owners.contains(group) || is_led(*group)).collect()
+    all.filter(|group| owners.contains(group) || is_led(*group) || is_electing(*group)).collect()
 }
 
 /// The groups this port speaks for.
