@@ -82,7 +82,7 @@ impl Drop for Waiting<'_> {
 pub(super) struct Held {
     room: Arc<Room>,
     taken: Option<OwnedSemaphorePermit>,
-    /// It goes on without room, and had kept nobody waiting until then.
+    /// It goes on without room; its patience runs from then.
     extra: Option<(OwnedSemaphorePermit, Instant)>,
 }
 
@@ -120,7 +120,7 @@ impl Held {
         let _waiting = Waiting::new(&room);
         tokio::select! {
             biased;
-            // The first who waits gathers all pieces that come free, also if they can never be enough.
+            // Not if they can never be enough: the first who waits would gather all that come free.
             more = room.pieces.clone().acquire_many_owned(self.missing(bytes)),
                 if bytes <= room.bytes => {
                 self.add(more.expect("it is never closed"));

@@ -45,7 +45,7 @@ pub(super) async fn change(
     plan: impl Fn(&Policy) -> Result<Plan, ReplyError>,
 ) -> Result<usize, ReplyError> {
     check_level(caller).await?;
-    // Without the config group, each would wait for the time-outs of all before it.
+    // Asked before the lock: while the config group is away, changes would time out one after the other.
     newest(caller).await.map_err(ReplyError::not_done)?;
     // Changes of one node take turns, or all but one would be planned in vain.
     let _turn = caller.port.registry.changing.lock().await;

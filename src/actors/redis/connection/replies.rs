@@ -54,7 +54,7 @@ impl Connection {
         let known = asking.map(|pending| recent.bytes(pending.words())).sum();
         self.make_room(&mut batch.turn, known, output).await?;
         let mut replies = self.finish(&mut batch.turn, output.given_up()).await;
-        output.holds_answers = self.answers.is_holding();
+        output.holds_answers |= self.answers.is_holding();
         for round in batch.rounds.drain(..) {
             replies.push(Reply::Integer(round.count().await));
         }

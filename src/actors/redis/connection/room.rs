@@ -57,13 +57,14 @@ impl Connection {
         }
     }
 
-    /// The next replies of a turn that has room. Others have that while one of its groups is silent.
+    /// The next replies of a turn that has room. It gives the room back when one of its groups falls silent.
     pub(super) async fn finish_in_room(
         &mut self,
         turn: &mut Turn,
         given_up: impl Future<Output = ()>,
     ) -> Few<Reply> {
-        let (router, targets) = (&self.caller.router, Few::from_iter(turn.targets()));
+        let router = &self.caller.router;
+        let targets = Few::from_iter(turn.targets().chain(turn.postponed_targets()));
         let mut replies = std::pin::pin!(turn.finish(router, self.caller.mode(), given_up));
         while targets.iter().all(|target| router.silent_group(*target).is_none()) {
             if let Ok(replies) = tokio::time::timeout(LOOK, &mut replies).await {

@@ -65,6 +65,11 @@ impl Turn {
         !self.left.is_empty() || self.targets().next().is_some()
     }
 
+    /// Where commands are to be sent again.
+    pub(in crate::actors::redis) fn postponed_targets(&self) -> impl Iterator<Item = Target> {
+        self.left.iter().filter(|unit| unit.has_postponed()).map(|unit| unit.target)
+    }
+
     /// How far its units may travel, if they have come by a port of this mode.
     fn mode(&self, port: Mode) -> Mode {
         match port {
