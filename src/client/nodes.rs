@@ -86,6 +86,7 @@ impl Nodes {
             if let Some(node) = order.pop_front() {
                 let client = self.clients[node].clone();
                 let within = deadline.saturating_duration_since(Instant::now());
+                // One is the list's, and one is this dial's.
                 let is_dialed = Arc::strong_count(&client) > 2;
                 let dial = trying.spawn(async move { (node, client.connect(within).await) });
                 spare.extend(is_dialed.then_some(dial));

@@ -29,6 +29,7 @@ pub(crate) struct Room {
     /// Both are given to those who wait in turn.
     pieces: Arc<Semaphore>,
     extra: Arc<Semaphore>,
+    /// Of all pieces together.
     bytes: usize,
     waiting: AtomicUsize,
     patience: Duration,

@@ -11,11 +11,16 @@ fn who_cannot_read_its_state_hands_over_the_lead_unless_it_is_alone() {
     let mut bench = Bench::new();
     bench.handle(Event::StateUnreadable);
     assert_eq!(bench.driver.status().transfer, Some(FRIEND));
+    let began = bench.now;
     while bench.driver.status().transfer.is_some() {
         bench.handle(Event::Tick);
     }
-    bench.handle(Event::StateUnreadable);
-    assert_eq!(bench.driver.status().transfer, None, "not again at once");
+    while bench.driver.status().transfer.is_none() {
+        assert!(bench.now - began < 20_000, "it is never offered again");
+        bench.handle(Event::Tick);
+        bench.handle(Event::StateUnreadable);
+    }
+    assert!(bench.now - began >= 10_000, "not again at once");
     let mut alone = Bench::among(Membership::of_voters([ME]));
     alone.handle(Event::StateUnreadable);
     assert_eq!((alone.driver.status().role, alone.driver.status().transfer), (Role::Leader, None));
