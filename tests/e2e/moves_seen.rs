@@ -23,7 +23,7 @@ use crate::reply::Reply;
 use crate::resp::Client;
 use crate::scale;
 use crate::stop::Stop;
-use crate::talk::{eventually, says};
+use crate::talk::{eventually, says, until};
 
 /// For whatever has to wait for an election or for data, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(30);
@@ -293,6 +293,37 @@ fn a_lost_group_that_was_to_get_buckets_keeps_back_nothing() {
     let name = client.command(&["SCRIPT", "LOAD", "return 1"]).text();
     says(&mut client, &format!("SCRIPT EXISTS {name}"), "1");
     says(&mut client, "FLUSHALL", "+OK");
+}
+
+#[test]
+fn scripts_that_are_loaded_while_the_destination_elects_are_known_there() {
+    let cluster = Cluster::start();
+    cluster.wait_until_whole(LIMIT);
+    ctl(&cluster, &["group", "create", "3", "--replicas", "1,2,3", "--wait"]);
+    fill(&cluster, 200);
+    ctl(&cluster, &["rate", "1MB"]);
+    ctl(&cluster, &["move", BUCKET, "3"]);
+    wait_for_move(&cluster, 1, "its scripts have come", |one| bytes(one) > 0);
+    let leader = until("it is led", || cluster.status().group(3).leader);
+    let other = leader % NODES + 1;
+    cluster.kill(leader);
+    // Each by a connection of its own: one that waits for the election would send no more until its end.
+    let loaders = Vec::from_iter((0..100).map(|n| {
+        thread::sleep(Duration::from_millis(25));
+        let mut client = cluster.client(other);
+        client.send(format!("SCRIPT LOAD 'return {n}'\r\n").as_bytes()).expect("it listens");
+        client
+    }));
+    let replies = loaders.into_iter().map(|mut it| it.read().expect("it answers"));
+    let names = Vec::from_iter(replies.filter(|it| !it.is_error()).map(|it| it.text()));
+    assert!(names.len() > 50, "only {} are loaded", names.len());
+    ctl(&cluster, &["rate", "unlimited"]);
+    wait_until_done(&cluster);
+    let mut client = cluster.client(other);
+    for name in names {
+        let reply = client.command(&["EVALSHA", &name, "1", COUNT]);
+        assert!(!reply.is_error(), "{reply}");
+    }
 }
 
 #[test]

@@ -1,12 +1,15 @@
 //! Users: the same at every node, whatever it has missed.
 
+use std::time::Instant;
+
+use eraft::limits::REQUEST_TIMEOUT;
 use nix::sys::signal::Signal;
 
 use crate::cluster::Cluster;
 use crate::newcomer::Newcomer;
 use crate::nodes::NODES;
 use crate::resp::{Client, request};
-use crate::talk::{eventually, says, until};
+use crate::talk::{eventually, next, says, until};
 use crate::{gate, outside, process};
 
 /// How the SHA-256 of `secret` begins.
@@ -84,6 +87,24 @@ fn of_changes_at_several_nodes_at_once_none_is_lost() {
     });
     let user = cluster.client(1).line("ACL GETUSER u").to_string();
     assert_eq!(user.matches('~').count(), 15, "{user}");
+}
+
+#[test]
+fn changes_that_find_no_config_group_time_out_side_by_side() {
+    let cluster = Cluster::start_plain(gate::little());
+    let mut clients = Vec::from_iter((0..4).map(|_| cluster.client(1)));
+    says(&mut clients[0], "CONFIG SET timeout 100", "+OK");
+    cluster.kill(2);
+    cluster.kill(3);
+    let began = Instant::now();
+    for client in &mut clients {
+        client.send(b"CONFIG SET timeout 200\r\n").expect("it listens");
+    }
+    for client in &mut clients {
+        let told = next(client);
+        assert!(told.starts_with("-TRYAGAIN"), "{told}");
+    }
+    assert!(began.elapsed() < 2 * REQUEST_TIMEOUT, "one has waited for another's time-out");
 }
 
 /// From the first moment in which it listens.
