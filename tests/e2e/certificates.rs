@@ -46,6 +46,7 @@ impl Visitor {
         let mut roots = RootCertStore::empty();
         let ca = CertificateDer::from_pem_file(authority.join("ca.pem")).expect("an authority");
         roots.add(ca).expect("an authority");
+        #[expect(deprecated, reason = "the one that the nodes have")]
         let provider = Arc::new(rustls::crypto::ring::default_provider());
         ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[version])

@@ -187,6 +187,7 @@ fn client_config(certs: &Path) -> quinn::ClientConfig {
     let mut roots = rustls::RootCertStore::empty();
     roots.add(certificate("ca.pem")).expect("an authority");
     let key = PrivateKeyDer::from_pem_file(certs.join("client-key.pem")).expect("a key");
+    #[expect(deprecated, reason = "the one that the nodes have")]
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let mut config = rustls::ClientConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])

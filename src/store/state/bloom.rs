@@ -1,7 +1,7 @@
 //! A Bloom filter of lsm-tree's, asked more quickly. Its own way reads the header and then bit after bit, and the
 //! processor waits for memory and guesses wrong at each. Here several bits are read together, or those of many keys.
 //!
-//! Layout and bits are those of lsm-tree 3.1.10 (`StandardBloomFilterReader`), and part of its format on disk.
+//! Layout and bits are those of lsm-tree 3.1.14 (`StandardBloomFilterReader`), and part of its format on disk.
 
 use lsm_tree::Slice;
 use lsm_tree::table::filter::standard_bloom::StandardBloomFilterReader;

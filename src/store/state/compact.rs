@@ -1,6 +1,6 @@
 //! Our own compaction thread, in place of fjall's. It also gives back the space of dead rows.
 //!
-//! fjall 3.1.13 sets one of its workers aside for flushing, and that worker spins on the queue for
+//! fjall 3.1.14 sets one of its workers aside for flushing, and that worker spins on the queue for
 //! as long as another one compacts: measured, a whole core beside the one that does the work. So
 //! fjall gets one worker and a strategy that never merges anything ([`idle_strategy`]), which
 //! leaves it the flushing, and this thread calls the tree's compaction with the real strategy until

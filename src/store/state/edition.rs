@@ -1,6 +1,6 @@
 //! The memtables and tables through which rows are read, kept apart from lsm-tree's own list of them.
 //!
-//! lsm-tree 3.1.10 holds the lock of that list while it syncs a new one and while it deletes tables
+//! lsm-tree 3.1.14 holds the lock of that list while it syncs a new one and while it deletes tables
 //! (`SuperVersions::upgrade_version`, `maintenance`): a reader would stand still for as long. And for a
 //! snapshot of fjall's it keeps every memtable and table that comes later, without a limit. An edition
 //! keeps its own and no others.

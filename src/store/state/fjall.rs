@@ -1,7 +1,7 @@
 //! The store on a disk: one fjall database with one keyspace for all rows of all groups.
 //!
 //! One keyspace, because keyspaces are flushed separately: the rows of a batch and its applied indices
-//! must never part. What fjall 3.1.13 does by itself that we must not let it do:
+//! must never part. What fjall 3.1.14 does by itself that we must not let it do:
 //!
 //! - It rotates a memtable through a queue that its own workers block on for ever under load. So its
 //!   limit is out of reach, and [`FjallStore::maintain`] counts bytes and rotates.

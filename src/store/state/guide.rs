@@ -1,6 +1,6 @@
 //! The guide to a table: its filter and the ends of its blocks, kept in memory in a form that is quick to search.
 //!
-//! lsm-tree 3.1.10 takes filter, index and rows through one cache. Rows are ordered by a hash, so a block of them is
+//! lsm-tree 3.1.14 takes filter, index and rows through one cache. Rows are ordered by a hash, so a block of them is
 //! seldom asked for twice, and only pushes the other two out. With a guide a look-up reads one block and caches none.
 //!
 //! A guide says what its table says, or that it cannot tell: it knows the [heads](head_of) of keys alone.

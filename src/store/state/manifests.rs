@@ -1,6 +1,6 @@
 //! Checking the lists of tables before lsm-tree reads them.
 //!
-//! lsm-tree 3.1.10 stores a checksum of each list and never looks at it (`version/recovery.rs`). It deletes the
+//! lsm-tree 3.1.14 stores a checksum of each list and never looks at it (`version/recovery.rs`). It deletes the
 //! tables that a damaged list leaves out, and fjall a whole keyspace whose `current` is gone. The store would open,
 //! and lack rows without a word.
 //!

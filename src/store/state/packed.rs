@@ -4,7 +4,7 @@
 //! data row    as it was given, or    0xff │ its length u32 LE │ packed (LZ4)
 //! ```
 //!
-//! fjall packs blocks by itself, and that costs memory: lsm-tree 3.1.10 keeps the last key of each block until a
+//! fjall packs blocks by itself, and that costs memory: lsm-tree 3.1.14 keeps the last key of each block until a
 //! partition of the index is written, and a key is a part of its block as it was read and unpacked. So a compaction
 //! may have all of a table of large rows in memory, and values that pack to a hundredth made gigabytes of it. What is
 //! packed already takes no more there than on disk.

@@ -6,7 +6,7 @@
 //!
 //! The price: lsm-tree keeps the last key of each partition in memory, and from 4 KiB on a key fills one alone.
 //!
-//! fjall 3.1.13 keeps the settings with which a keyspace was made and offers no way to change them. So they are
+//! fjall 3.1.14 keeps the settings with which a keyspace was made and offers no way to change them. So they are
 //! changed where it keeps them (`meta_keyspace.rs`). Any version of ours reads tables and settings of both kinds.
 
 use ::fjall::Keyspace;

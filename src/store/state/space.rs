@@ -1,7 +1,7 @@
 //! Who may take the last free bytes of the disk.
 //!
 //! fjall takes no more writes for good after one that found the disk full, in its journal or in a
-//! flush (3.1.13, `PoisonDart`). So neither is begun unless it fits, and its bytes are promised to
+//! flush (3.1.14, `PoisonDart`). So neither is begun unless it fits, and its bytes are promised to
 //! it: compaction, which may fail and begin again, gives way.
 
 use crate::limits;

@@ -5,7 +5,7 @@
 //! are rewritten by themselves, a few at a time, each without the rows that something newer above
 //! has replaced ([`Shadow`]). That needs no more room than what is alive in them.
 //!
-//! lsm-tree 3.1.10 lets nobody outside choose the tables of a compaction: the arguments of
+//! lsm-tree 3.1.14 lets nobody outside choose the tables of a compaction: the arguments of
 //! `CompactionStrategy::choose` have no public names. But its leveled strategy, told that every
 //! level is too large, merges the second last level with those tables of the last one that it
 //! overlaps. So the second last level, the *lane*, is emptied by moving whole levels up, and gets

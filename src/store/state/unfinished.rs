@@ -1,7 +1,7 @@
 //! A folder that a killed process had begun to make.
 //!
 //! fjall makes it in steps, and refuses for ever what is left between them. `version` comes last,
-//! before there can be any row (fjall 3.1.13, `Database::create_new`): where it is missing, or not
+//! before there can be any row (fjall 3.1.14, `Database::create_new`): where it is missing, or not
 //! whole, and nothing else is there, fjall may begin again.
 
 use super::journal;
