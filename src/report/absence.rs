@@ -1,9 +1,11 @@
-//! Replicas that a change puts on nodes that are away. The table does not know who runs, and prefers the emptiest node.
+//! What a change asks of nodes that are away. The table does not know who runs, and prefers the emptiest node.
 
-use super::health::{Problem, lines};
+use super::health::{Health, Problem, lines, names};
 use super::said::Said;
-use crate::ids::NodeId;
+use crate::ids::{GroupId, NodeId};
+use crate::raft::quorum::majority;
 use crate::shard::Table;
+use std::collections::BTreeSet;
 
 /// Whether others have answered, and none is connected to it. Its own silence says little: who asks may not reach it.
 #[must_use]
@@ -30,6 +32,25 @@ pub fn warnings(before: &Table, after: &Table, said: &[Said]) -> Vec<String> {
     lines(&problems)
 }
 
+/// A line for those of these groups that cannot move buckets, since their majority is away.
+#[must_use]
+pub fn stalled(groups: &BTreeSet<GroupId>, table: &Table, said: &[Said]) -> Vec<String> {
+    let health = Health::new(Some(table), said);
+    let problems = groups.iter().filter_map(|group| {
+        let voters = health.voters(*group);
+        let away = Vec::from_iter(voters.iter().copied().filter(|node| is_away(*node, said)));
+        (!away.is_empty() && voters.len() - away.len() < majority(voters.len())).then(|| {
+            let what = format!(
+                "has no majority without {}, and its buckets wait to move: start what is away, or take the moves \
+                 back (`eraftctl cancel`)",
+                names(&away)
+            );
+            Problem::of_group(*group, what)
+        })
+    });
+    lines(&Vec::from_iter(problems))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -50,5 +71,24 @@ mod tests {
             "{warned:?}"
         );
         assert_eq!(warnings(&before, &after, &[]), [""; 0], "nothing is known");
+    }
+
+    #[test]
+    fn a_group_stalls_if_most_of_its_voters_are_away_whatever_the_table_wishes() {
+        let (table, group) = (cluster(), GroupId(1));
+        let warned = |voters: &[u32]| {
+            let voters = voters.iter().copied().map(NodeId).collect();
+            let replica = GroupStatus { group, voters, ..GroupStatus::default() };
+            let status = NodeStatus {
+                cluster: Some(table.cluster),
+                connected: vec![NodeId(2)],
+                ..node_with(1, replica)
+            };
+            let said = [(Endpoint { address: String::new(), node: None }, Ok(status))];
+            stalled(&BTreeSet::from([group]), &table, &said).concat()
+        };
+        assert_eq!(warned(&[1, 2, 3]), "");
+        assert!(warned(&[1, 3]).starts_with("group 1: has no majority without node 3,"));
+        assert!(warned(&[1, 3, 4]).starts_with("group 1: has no majority without nodes 3, 4,"));
     }
 }

@@ -65,14 +65,21 @@ impl Goal {
 
     /// Whether something that it waits for stands still.
     pub fn is_paused(&self, table: &Table) -> bool {
-        let waited = |pending: &Pending| {
+        self.moves(table).any(|pending| table.moves.is_paused(pending.from, pending.to))
+    }
+
+    /// The groups that have yet to give or take its buckets.
+    pub fn movers(&self, table: &Table) -> BTreeSet<GroupId> {
+        self.moves(table).flat_map(|pending| [pending.from, pending.to]).collect()
+    }
+
+    fn moves(&self, table: &Table) -> impl Iterator<Item = Pending> {
+        table.pending().into_iter().filter(|pending| {
             let meets = |range: &BucketRange| {
                 range.first <= pending.range.last && pending.range.first <= range.last
             };
             self.buckets.iter().any(meets)
-        };
-        let mut pending = table.pending().into_iter().filter(waited);
-        pending.any(|pending| table.moves.is_paused(pending.from, pending.to))
+        })
     }
 }
 

@@ -120,6 +120,11 @@ impl<'a> Health<'a> {
         })
     }
 
+    /// The nodes whose replicas vote in a group.
+    pub(super) fn voters(&self, group: GroupId) -> &'a [NodeId] {
+        self.groups.get(&group).map_or(&[], Group::voters)
+    }
+
     /// How many more of its sound replicas a group can lose; `None`: it does not serve.
     pub(crate) fn spare(&self, group: GroupId) -> Option<usize> {
         let group = self.groups.get(&group)?;
@@ -421,7 +426,7 @@ pub(crate) fn lines(problems: &[Problem]) -> Vec<String> {
 }
 
 /// `node 1`, `nodes 1, 2`.
-fn names(nodes: &[NodeId]) -> String {
+pub(super) fn names(nodes: &[NodeId]) -> String {
     let ids: Vec<String> = nodes.iter().map(|node| node.0.to_string()).collect();
     format!("node{} {}", if ids.len() == 1 { "" } else { "s" }, ids.join(", "))
 }

@@ -117,6 +117,25 @@ fn what_is_placed_on_a_node_that_is_away_is_refused_or_told() {
 }
 
 #[test]
+fn a_move_to_a_group_that_is_away_is_told() {
+    let cluster = Cluster::start_plain(gate::little());
+    let mut fourth = Newcomer::start(&cluster, 4);
+    wait_for_nodes(&cluster, 4);
+    ran(&cluster, &["group", "create", "3", "--replicas", "4", "--wait"]);
+    fourth.kill();
+    cluster.wait_for_status("nobody is connected to it", LIMIT, |status| {
+        status.nodes.iter().all(|node| !node.connected.contains(&4))
+    });
+    let warns = |words: &[&str]| {
+        let output = asked(&cluster, words);
+        assert!(output.status.success(), "{}", outside::text(&output));
+        String::from_utf8_lossy(&output.stderr).contains("group 3: has no majority without node 4")
+    };
+    assert!(warns(&["move", "0", "3", "--dry-run"]) && warns(&["move", "0", "3"]));
+    assert!(!warns(&["move", "1", "2"]), "that one does not wait for it");
+}
+
+#[test]
 fn a_drain_passes_over_a_node_that_is_away() {
     let cluster = Cluster::start_plain(gate::little());
     let (mut fourth, _fifth) = (Newcomer::start(&cluster, 4), Newcomer::start(&cluster, 5));

@@ -21,7 +21,7 @@ use eraft::shard::{
 };
 use serde_json::json;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 /// A group that has its majority has a leader within this time.
 const ELECTED: Duration = Duration::from_secs(3);
@@ -221,19 +221,22 @@ async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answ
         let after = before.after(&placed).unwrap_or(after);
         let mut document = Document::new(&before, &after, dry_run);
         let warnings = warnings(&before, &after, &said);
+        let goal = Goal::new(&placed, &before, &after);
         if dry_run {
             // A plan without numbers is a plan still.
             let _ =
                 timeout(COUNT.min(reach.timeout / 2), count(reach, &client, &mut document)).await;
             print_document(reach, &document)?;
             warnings.iter().for_each(|warning| say(warning));
+            warn_of_stalls(reach, &goal, &after, deadline).await;
             return Ok(Answer::Yes);
         }
         match send(&client, &placed).await? {
             Sent::So { version, .. } => {
                 document.version = version.0;
                 warnings.iter().for_each(|warning| say(warning));
-                break (document, Goal::new(&placed, &before, &after));
+                warn_of_stalls(reach, &goal, &after, deadline).await;
+                break (document, goal);
             }
             Sent::Refused(ConfigRefusal::Stale { .. }) if plans < PLANS_MAX => plans += 1,
             Sent::Refused(refusal) => return refused(reach, &refusal),
@@ -268,8 +271,21 @@ pub(crate) async fn survey(reach: &Reach, before: &Table, after: &Table) -> Vec<
     if !after.groups.iter().any(is_placed_anew) {
         return Vec::new();
     }
+    ask_all(reach, after).await
+}
+
+async fn ask_all(reach: &Reach, table: &Table) -> Vec<Said> {
     let deadline = Instant::now() + SURVEY.min(reach.timeout / 4);
-    reach.statuses(everyone(&reach.endpoints, after), deadline).await
+    reach.statuses(everyone(&reach.endpoints, table), deadline).await
+}
+
+/// Not to be asked before a change is sent: its plan could grow stale while a dead node is waited for.
+async fn warn_of_stalls(reach: &Reach, goal: &Goal, table: &Table, deadline: Instant) {
+    let groups = goal.movers(table);
+    if !groups.is_empty() {
+        let said = timeout_at(deadline, ask_all(reach, table)).await.unwrap_or_default();
+        absence::stalled(&groups, table, &said).iter().for_each(|warning| say(warning));
+    }
 }
 
 /// Where it puts them on nodes that are away, or have no room.
