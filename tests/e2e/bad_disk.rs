@@ -10,6 +10,7 @@ use eraft::ids::GroupId;
 use eraft::rows::{RowGeneration, meta_key};
 use eraft::store::state::{Batch, FjallOptions, FjallStore, StateStore};
 
+use crate::chance::Chance;
 use crate::cluster::Cluster;
 use crate::gate;
 use crate::membership::votes_again;
@@ -198,9 +199,10 @@ fn others_serve(cluster: &Cluster, value_bytes: usize) {
     );
 }
 
-/// Not of one letter, so that a mistake in an offset shows.
+/// Noise: a mistake in an offset shows, and a table keeps its size when it is rewritten.
 pub(crate) fn value(n: usize, bytes: usize) -> Vec<u8> {
-    format!("{n}:").bytes().cycle().take(bytes).collect()
+    let mut chance = Chance::seeded(n as u64);
+    std::iter::repeat_with(|| chance.next().to_be_bytes()).flatten().take(bytes).collect()
 }
 
 pub(crate) fn write_all(nodes: &Nodes, value_bytes: usize) {
