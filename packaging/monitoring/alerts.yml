@@ -43,6 +43,13 @@ groups:
           summary: "{{ $value }} replicas on {{ $labels.instance }} have failed."
           description: "The node's log says why; a restart may help."
 
+      - alert: EraftStateUnreadable
+        expr: eraft_state_unreadable == 1
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} could not read a table of its state."
+          description: "Compaction may end the node there. Its log says why, and how to mend it."
+
       - alert: EraftNoSpare
         expr: >-
           count by (job) (max by (job, group) (eraft_raft_replica_needed) == 1

@@ -251,6 +251,11 @@ pub(crate) fn given_up(count: usize) {
     gauge!(GIVEN_UP).set(as_f64(count as u64));
 }
 
+/// Whether a read of the state has failed.
+pub(crate) fn unreadable(has_failed: bool) {
+    gauge!(UNREADABLE).set(f64::from(u8::from(has_failed)));
+}
+
 /// How many groups the newest table has.
 pub fn groups(count: usize) {
     gauge!(GROUPS).set(as_f64(count as u64));

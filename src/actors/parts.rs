@@ -76,6 +76,8 @@ pub struct DiskNews {
     pub room: AtomicU64,
     /// Large rows are packed on it: every node can read them. Written by the poller.
     pub packs: Arc<AtomicBool>,
+    /// A row could not be read from it since the start. Written by the state store.
+    pub unreadable: Arc<AtomicBool>,
     /// Something is lost on it, and nobody knows whose. Written at start, when it is found to be old, and when
     /// every replica has begun anew.
     pub unsure: AtomicBool,

@@ -296,6 +296,6 @@ impl StateEvents for NodeStateEvents {
     fn fenced(&mut self, _: u64) {}
 
     fn fatal(&mut self, error: StateError) {
-        let _ = self.fatal.send(format!("the state store failed: {error}"));
+        let _ = self.fatal.send(error.to_string());
     }
 }

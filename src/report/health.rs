@@ -9,7 +9,7 @@
 use super::said::Said;
 use crate::ids::{GroupId, NodeId};
 use crate::limits::{DISK_RELIEVED_BYTES, PROMOTION_LAG_MAX};
-use crate::net::message::{DISMISSED, GroupStatus, NodeStatus};
+use crate::net::message::{DISMISSED, GroupStatus, NodeStatus, UNREADABLE};
 use crate::raft::quorum::majority;
 use crate::shard::Table;
 use serde::Serialize;
@@ -383,7 +383,9 @@ impl<'a> Health<'a> {
             [one, other].map(|node| self.nodes.get(&node).is_some_and(|it| is_bad(it)))
                 == [true, false]
         };
-        if is_worse(|status| status.disk_slow) {
+        if is_worse(|status| status.troubles.iter().any(|it| it == UNREADABLE)) {
+            Some("is on a node that cannot read all of its state".into())
+        } else if is_worse(|status| status.disk_slow) {
             Some("is on a slow disk".into())
         } else if is_worse(|status| status.disk_low && status.disk_free_bytes < DISK_RELIEVED_BYTES)
         {

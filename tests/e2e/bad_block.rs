@@ -2,9 +2,12 @@
 
 use std::fs;
 
+use eraft::net::message::UNREADABLE;
+
 use crate::bad_disk::{KEYS, all_is_there, overwrite, value, write_all};
 use crate::cluster::Cluster;
 use crate::gate;
+use crate::metrics::samples;
 use crate::nodes::NODES;
 use crate::outside;
 use crate::reply::Reply;
@@ -81,4 +84,32 @@ fn another_replica_is_backed_up() {
     assert_eq!(said.matches("beginning anew without it").count(), 2, "{said}");
     assert!(said.contains(&format!("{KEYS} keys")), "{said}");
     ctl(&cluster, &["restore", "--check", backup]);
+}
+
+#[test]
+fn a_node_that_has_met_one_tells_of_it_until_its_state_is_moved_away() {
+    let (mut cluster, leader) = start();
+    let bad = if leader == 3 { 2 } else { 3 };
+    write_all(&cluster, VALUE_BYTES);
+    damage(&cluster, bad);
+    assert!(!cluster.ctl(&["verify"]).status.success(), "it reads every row");
+
+    let check = cluster.ctl(&["status", "--check"]);
+    let said = outside::text(&check);
+    assert!(
+        !check.status.success() && said.contains(&format!("node {bad}: {UNREADABLE}")),
+        "{said}"
+    );
+    for node in 1..=NODES {
+        assert_eq!(samples(&cluster, node)["eraft_state_unreadable"] == 1.0, node == bad);
+        let can_stop = cluster.ctl(&["node", "can-stop", &node.to_string()]);
+        assert_eq!(can_stop.status.success(), node == bad, "{}", outside::text(&can_stop));
+    }
+
+    cluster.kill(bad);
+    let state = cluster.folder.join(format!("node-{bad}/data/state"));
+    fs::rename(state, cluster.folder.join("damaged")).expect("it is there");
+    cluster.revive(bad);
+    eventually("all is well", || cluster.ctl(&["status", "--check"]).status.success());
+    ctl(&cluster, &["verify"]);
 }

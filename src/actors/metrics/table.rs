@@ -66,6 +66,7 @@ table! {
     APPLY_COMMANDS = "eraft_apply_commands_total", Counter, Count, "", "Commands applied or read.";
     APPLY_SLOWED = "eraft_apply_slowed_microseconds_total", Counter, Microseconds, "", "Time for which apply threads have paused because compaction is behind.";
     OVERLAY_BYTES = "eraft_state_overlay_bytes", Gauge, Bytes, "", "Rows applied and not yet written to the state store.";
+    UNREADABLE = "eraft_state_unreadable", Gauge, Count, "", "1 if a table of the state store could not be read since the node started.";
     STATE_WRITES = "eraft_state_batches_total", Counter, Count, "", "Batches written to the state store.";
     POLLED = "eraft_busy_poll_microseconds_total", Counter, Microseconds, "", "Time in which a worker looked for more commands instead of sleeping (`--busy-poll`).";
     FORWARDED = "eraft_proxy_forwarded_total", Counter, Count, "", "Client batches forwarded to another node.";

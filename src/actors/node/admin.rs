@@ -21,7 +21,7 @@ use crate::ids::{GroupId, Incarnation, NodeId, TableVersion};
 use crate::kv::{Command, Reply};
 use crate::net::message::{
     AdminRequest, AdminResponse, Ask, Comparison, DISMISSED, GroupStatus, NodeStatus, Outcome,
-    TableAnswer, Work,
+    TableAnswer, UNREADABLE, Work,
 };
 use crate::net::quic::{Requester, Responder};
 use crate::shard::{Author, ConfigQuery, ConfigReply, ConfigRequest, Table};
@@ -252,6 +252,9 @@ impl Admin {
             ),
             Kinship::Unknown | Kinship::Peer if !shared.is_dismissed() => {}
             _ => troubles.push(DISMISSED.into()),
+        }
+        if shared.disk.unreadable.load(Relaxed) {
+            troubles.push(UNREADABLE.into());
         }
         let ahead = shared.clock_ahead() / 1_000;
         if ahead.abs() >= CLOCK_WRONG_SECONDS {

@@ -72,6 +72,7 @@ impl Meter {
                 && !board.left_behind.load(Relaxed)
         };
         metrics::given_up(self.shared.boards().values().filter(is_given_up).count());
+        metrics::unreadable(self.shared.disk.unreadable.load(Relaxed));
         metrics::clock_ahead(self.shared.clock_ahead());
         self.page.render()
     }

@@ -342,6 +342,7 @@ fn share(
     shared.hub = Hub::new(budgets.seldom);
     shared.porch = Porch::new(budgets.seldom);
     shared.disk.packs = storage.packs.clone();
+    shared.disk.unreadable = storage.unreadable.clone();
     shared.disk.unsure.store(storage.unsure, Relaxed);
     shared.requests.on_leases.store(settings.lease_reads, Relaxed);
     shared.requests.thrift_millis.store(settings.thrift_millis, Relaxed);

@@ -28,6 +28,8 @@ pub(super) struct Storage {
     pub(super) live: Arc<Live>,
     /// Whether the state may pack large rows.
     pub(super) packs: Arc<AtomicBool>,
+    /// A read of the state store has failed.
+    pub(super) unreadable: Arc<AtomicBool>,
 }
 
 impl Storage {
@@ -83,7 +85,6 @@ impl Storage {
             );
         }
         let live = Arc::new(Live::default());
-        let packs = Arc::new(AtomicBool::new(false));
         let judge = live.clone();
         let options = FjallOptions {
             forgotten: Arc::new(move |key| judge.forgotten(key)),
@@ -91,7 +92,7 @@ impl Storage {
             cache_bytes: budgets.block_cache,
             memtable_bytes: budgets.memtable,
             table_bytes: budgets.table,
-            packs: packs.clone(),
+            packs: Arc::new(false.into()),
             level0_runs_max: budgets.level0_runs,
             ..FjallOptions::default()
         };
@@ -108,6 +109,17 @@ impl Storage {
             living.extend(groups);
         }
         let unsure = damaged == Damage::All;
-        Ok(Self { log, found, living, dead, unsure, state: Arc::new(state), live, packs })
+        let FjallOptions { packs, unreadable, .. } = options;
+        Ok(Self {
+            log,
+            found,
+            living,
+            dead,
+            unsure,
+            state: Arc::new(state),
+            live,
+            packs,
+            unreadable,
+        })
     }
 }

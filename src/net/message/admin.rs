@@ -244,6 +244,10 @@ pub enum TableAnswer {
 pub const DISMISSED: &str =
     "this node was removed, or its disk was replaced by another one: stop this process";
 
+/// What a node says once a read of its state has failed. Other versions know it by these words.
+pub const UNREADABLE: &str = "a table of its state could not be read, and compaction may end the node there: its log \
+                              says why, and how to mend it";
+
 /// What is said of a node without a cluster. It may have lost its disk, and `init` would make a second one.
 pub const NO_CLUSTER: &str = "belongs to no cluster yet. If it had one, start that cluster's other nodes; only a new \
                               cluster needs `eraftctl init`";

@@ -14,7 +14,7 @@ pub use account::{Account, Channels, Count};
 pub use admin::{
     AdminRequest, AdminResponse, Comparison, DISMISSED, GroupStatus, MemberSeen, MoveProgress,
     NO_CLUSTER, NodeStatus, RecoveryReport, ReplicaProgress, SavedPiece, SavedPlan, SecretaryState,
-    TableAnswer,
+    TableAnswer, UNREADABLE,
 };
 pub use peer::{
     AGES_PROTOCOL, BRIDGE_PROTOCOL, BURDEN_PROTOCOL, Bridged, Claim, DETOURS_PROTOCOL,

@@ -11,8 +11,10 @@
 //! time, between the steps of ordinary compaction. What it finds depends on nothing that was
 //! remembered, so it finds what died before a restart as well.
 //!
-//! Nothing is begun that does not fit on the disk, and what fails is cleared away.
+//! Nothing is begun that does not fit on the disk, and what fails is cleared away. A damaged table ends a round of
+//! giving back space, which can wait, and the store only when ordinary compaction needs it.
 
+use super::options::FjallOptions;
 use super::reclaim;
 use super::space::KEPT_BYTES;
 use super::store::StateError;
@@ -71,6 +73,8 @@ struct Shared {
     failure: OnceLock<String>,
     /// Ends a compaction that is under way as well.
     stop: Arc<AtomicBool>,
+    /// As in the options.
+    unreadable: Arc<AtomicBool>,
     /// One step follows the other.
     is_busy: AtomicBool,
     /// Space is to be given back.
@@ -87,14 +91,15 @@ struct Shared {
 }
 
 impl Compactor {
-    /// Starts the thread, which first looks whether a compaction was left over. More bytes than
-    /// `whole_bytes_max` are never rewritten at once.
+    /// Starts the thread, which first looks whether a compaction was left over.
     pub(super) fn start(
         tables: Tables,
-        whole_bytes_max: u64,
+        options: &FjallOptions,
         stop: Arc<AtomicBool>,
     ) -> io::Result<Self> {
-        let shared = Arc::new(Shared { stop, ..Shared::default() });
+        let (whole_bytes_max, unreadable) =
+            (options.reclaim_whole_bytes_max, Arc::clone(&options.unreadable));
+        let shared = Arc::new(Shared { stop, unreadable, ..Shared::default() });
         let (wake, woken) = sync_channel(1);
         let ((busy, told), rows) = (channel(), tables.keyspace());
         let trickler = std::thread::Builder::new().name("trickle".to_string());
@@ -237,7 +242,7 @@ impl Worker<'_> {
                 Err(error) => {
                     let error = match error {
                         lsm_tree::Error::Io(error) => error.to_string(),
-                        damage => StateError::Unreadable(damage.to_string()).to_string(),
+                        damage => self.note_damage(&damage).to_string(),
                     };
                     tracing::error!(%error, "state store: compaction failed");
                     let _ = self.shared.failure.set(format!("compaction failed: {error}"));
@@ -274,9 +279,18 @@ impl Worker<'_> {
         if self.round.take().is_some() {
             self.shared.is_asked.store(true, Ordering::Release);
         }
+        self.remove_orphans();
+    }
+
+    fn remove_orphans(&self) {
         if let Err(error) = self.tables.remove_orphans() {
             tracing::warn!(%error, "state store: files of a compaction stay behind until a restart");
         }
+    }
+
+    fn note_damage(&self, damage: &lsm_tree::Error) -> StateError {
+        self.shared.unreadable.store(true, Ordering::Relaxed);
+        StateError::Unreadable(damage.to_string())
     }
 
     fn step(&mut self) -> lsm_tree::Result<Next> {
@@ -297,12 +311,22 @@ impl Worker<'_> {
                 return Ok(Next::Pause(FLUSH_POLL));
             }
             let in_need = room < SHORT_BYTES;
-            if !round.step(&self.tables, self.whole_bytes_max, room, in_need)? {
-                let (before, after) = (round.bytes, self.tables.bytes());
-                tracing::info!(before, after, "state store: looked for space to give back");
-                self.round = None;
-                self.shared.rounds.fetch_add(1, Ordering::Release);
+            match round.step(&self.tables, self.whole_bytes_max, room, in_need) {
+                Ok(true) => return Ok(Next::Step),
+                Ok(false) => {
+                    let (before, after) = (round.bytes, self.tables.bytes());
+                    tracing::info!(before, after, "state store: looked for space to give back");
+                }
+                // It may be of a write, after which nobody knows which list of tables is on the disk.
+                Err(error @ lsm_tree::Error::Io(_)) => return Err(error),
+                Err(damage) => {
+                    let error = self.note_damage(&damage);
+                    tracing::error!(%error, "state store: no space is given back");
+                    self.remove_orphans();
+                }
             }
+            self.round = None;
+            self.shared.rounds.fetch_add(1, Ordering::Release);
             return Ok(Next::Step);
         }
         if !has_room {

@@ -40,7 +40,7 @@ use crate::limits;
 use crate::lock::locked;
 use ::fjall::{AbstractTree, Database, Keyspace, OwnedWriteBatch, PersistMode};
 use bytes::Bytes;
-use failure::{fatal, unreadable};
+use failure::{fatal, noted};
 use lsm_tree::{InternalValue, SeqNo, ValueType};
 use std::borrow::Cow;
 use std::path::{Path, PathBuf};
@@ -87,6 +87,7 @@ pub struct FjallStore {
     memtable_bytes_max: u64,
     level0_runs_max: usize,
     packs: Arc<AtomicBool>,
+    unreadable: Arc<AtomicBool>,
     /// Bytes written since the last rotation.
     memtable_bytes: AtomicU64,
     unflushed: Unflushed,
@@ -127,8 +128,7 @@ impl FjallStore {
         let editions = Editions::new(rows.clone(), visible, Arc::clone(&shredder), &guided);
         let editions = Arc::new(editions);
         let tables = Tables::new(rows.clone(), Arc::clone(&editions), options);
-        let compactor =
-            Compactor::start(tables, options.reclaim_whole_bytes_max, brake.stop).map_err(io)?;
+        let compactor = Compactor::start(tables, options, brake.stop).map_err(io)?;
         Ok(Self {
             compactor,
             pacer: Pacer::new(brake.pace, options.level0_runs_max).into(),
@@ -141,6 +141,7 @@ impl FjallStore {
             memtable_bytes_max: options.memtable_bytes,
             level0_runs_max: options.level0_runs_max,
             packs: Arc::clone(&options.packs),
+            unreadable: Arc::clone(&options.unreadable),
             memtable_bytes: AtomicU64::new(replayed.size()),
             unflushed,
             is_reclaim_due: AtomicBool::new(false),
@@ -366,7 +367,7 @@ impl StateStore for FjallStore {
             false => self.editions.newest().runs.find(key, hash),
         };
         self.slowness.count(begun.elapsed());
-        given(key, row.map_err(unreadable)?)
+        noted(given(key, row), &self.unreadable)
     }
 
     fn waits_for_disk(&self) -> bool {
@@ -395,7 +396,8 @@ impl StateStore for FjallStore {
         to: &[u8],
         each: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), StateError> {
-        FjallView::of(self.editions.newest(), SeqNo::MAX).range(from, to, each)
+        FjallView::of(self.editions.newest(), SeqNo::MAX, Arc::clone(&self.unreadable))
+            .range(from, to, each)
     }
 
     fn write(&self, batches: &[Arc<Batch>]) -> Result<(), StateError> {
@@ -422,7 +424,8 @@ impl StateStore for FjallStore {
     }
 
     fn view(&self) -> Box<dyn StateView> {
-        Box::new(FjallView::of(self.editions.newest(), self.editions.bound()))
+        let unreadable = Arc::clone(&self.unreadable);
+        Box::new(FjallView::of(self.editions.newest(), self.editions.bound(), unreadable))
     }
 
     fn maintain(&self) -> Result<(), StateError> {

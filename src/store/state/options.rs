@@ -21,6 +21,8 @@ pub struct FjallOptions {
     pub table_bytes: u64,
     /// Large rows are packed, which earlier versions cannot read.
     pub packs: Arc<AtomicBool>,
+    /// The store sets it when a read fails, whoever has asked.
+    pub unreadable: Arc<AtomicBool>,
     /// Runs in level 0 at which writes wait for compaction, which has a row of each in memory.
     pub level0_runs_max: usize,
     /// Tables that are kept open.
@@ -49,6 +51,7 @@ impl Default for FjallOptions {
             memtable_bytes: limits::MEMTABLE_BYTES,
             table_bytes: limits::TABLE_BYTES,
             packs: Arc::new(true.into()),
+            unreadable: Arc::default(),
             level0_runs_max: limits::LEVEL0_RUNS_MAX,
             open_tables_max: limits::OPEN_TABLES_MAX,
             // At some 150 MB/s this takes less time than level 0 takes to fill at full write speed.

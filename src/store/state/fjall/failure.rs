@@ -1,6 +1,7 @@
 //! What fjall's errors mean to us.
 
 use crate::store::state::store::StateError;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 
 pub(super) fn fatal(error: impl Into<::fjall::Error>) -> StateError {
     StateError::Fatal(match error.into() {
@@ -13,4 +14,9 @@ pub(super) fn fatal(error: impl Into<::fjall::Error>) -> StateError {
 
 pub(super) fn unreadable(error: impl std::fmt::Display) -> StateError {
     StateError::Unreadable(error.to_string())
+}
+
+/// Sets the flag if this read has failed.
+pub(super) fn noted<T>(read: Result<T, StateError>, flag: &AtomicBool) -> Result<T, StateError> {
+    read.inspect_err(|_| flag.store(true, Relaxed))
 }

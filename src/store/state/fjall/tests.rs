@@ -8,6 +8,7 @@ use crate::store::state::{compact, conformance, partitions};
 use rustix::io::{Errno, ReadWriteFlags, preadv2};
 use std::collections::BTreeMap;
 use std::io::IoSliceMut;
+use std::os::unix::fs::FileExt;
 
 const KEYS: u64 = 1_500;
 /// Rows of a batch that goes into a memtable, and of one that becomes a table.
@@ -399,6 +400,27 @@ fn writes_go_on_among_tables_that_are_larger_than_compaction_makes_them() {
         done.send(())
     });
     is_done.recv_timeout(Duration::from_secs(120)).expect("level 0 is merged");
+}
+
+#[test]
+fn a_bad_block_that_is_met_while_space_is_given_back_is_told_and_writes_go_on() {
+    for reclaim_whole_bytes_max in [u64::MAX, 0] {
+        let dir = tempfile::tempdir().expect("a folder");
+        let options = FjallOptions { reclaim_whole_bytes_max, ..FjallOptions::default() };
+        let store = FjallStore::open(dir.path(), &options).expect("opens");
+        let (mut chance, mut model) = (Chance::seeded(1), Model::new());
+        write(&store, 10 * MANY, &mut chance, &mut model);
+        store.rows.rotate_memtable_and_wait().expect("flushes");
+        store.rows.tree.major_compact(u64::MAX, 0).expect("merges");
+        let table = store.rows.tree.current_version().iter_tables().next().cloned().expect("one");
+        let file = std::fs::File::options().write(true).open(&*table.path).expect("it is there");
+        file.write_all_at(&[0xff; 64], table.metadata.file_size / 2).expect("writes");
+
+        write(&store, 10 * MANY, &mut chance, &mut model);
+        conformance::reclaim(&store);
+        assert!(options.unreadable.load(Ordering::Relaxed));
+        write(&store, FEW, &mut chance, &mut model);
+    }
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! The store's rows at one moment.
 
-use super::failure::unreadable;
+use super::failure::{noted, unreadable};
 use crate::store::state::edition::Edition;
 use crate::store::state::key;
 use crate::store::state::packed::unpack;
@@ -9,6 +9,7 @@ use crate::store::state::store::{StateError, StateView};
 use bytes::Bytes;
 use lsm_tree::{InternalValue, SeqNo};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Instant;
 
 /// The rows of an edition below a number.
@@ -17,11 +18,13 @@ pub(super) struct FjallView {
     bound: SeqNo,
     /// Its own: it may read what nobody else has read for long.
     slowness: Slowness,
+    /// The store's.
+    unreadable: Arc<AtomicBool>,
 }
 
 impl FjallView {
-    pub(super) fn of(edition: Arc<Edition>, bound: SeqNo) -> Self {
-        Self { edition, bound, slowness: Slowness::default() }
+    pub(super) fn of(edition: Arc<Edition>, bound: SeqNo, unreadable: Arc<AtomicBool>) -> Self {
+        Self { edition, bound, slowness: Slowness::default(), unreadable }
     }
 }
 
@@ -30,7 +33,7 @@ impl StateView for FjallView {
         let begun = Instant::now();
         let row = self.edition.find(key, key::hash(key), self.bound);
         self.slowness.count(begun.elapsed());
-        given(key, row.map_err(unreadable)?)
+        noted(given(key, row), &self.unreadable)
     }
 
     fn waits_for_disk(&self) -> bool {
@@ -48,8 +51,8 @@ impl StateView for FjallView {
         each: &mut dyn FnMut(&[u8], &[u8]) -> bool,
     ) -> Result<(), StateError> {
         for row in self.edition.range(from, to, self.bound) {
-            let InternalValue { key, value } = row.map_err(unreadable)?;
-            let unpacked = unpack(&key.user_key, &value)?;
+            let InternalValue { key, value } = noted(row.map_err(unreadable), &self.unreadable)?;
+            let unpacked = noted(unpack(&key.user_key, &value), &self.unreadable)?;
             if !each(&key.user_key, unpacked.as_deref().unwrap_or(&value)) {
                 break;
             }
@@ -59,7 +62,11 @@ impl StateView for FjallView {
 }
 
 /// The value of a stored row as it was given.
-pub(super) fn given(key: &[u8], row: Option<InternalValue>) -> Result<Option<Bytes>, StateError> {
+pub(super) fn given(
+    key: &[u8],
+    row: lsm_tree::Result<Option<InternalValue>>,
+) -> Result<Option<Bytes>, StateError> {
+    let row = row.map_err(unreadable)?;
     let Some(row) = row.filter(|row| !row.is_tombstone()) else { return Ok(None) };
     Ok(unpack(key, &row.value)?.or_else(|| Some(Bytes::copy_from_slice(&row.value))))
 }
