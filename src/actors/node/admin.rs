@@ -239,7 +239,7 @@ impl Admin {
         }
     }
 
-    /// What is wrong with who this node is, who others say they are, or with its clock.
+    /// What is wrong with who this node is, who others say they are, or with its data or its clock.
     fn troubles(&self, disk: Incarnation) -> Vec<String> {
         let shared = &self.shared;
         let mut troubles = Vec::new();
