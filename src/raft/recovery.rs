@@ -7,10 +7,11 @@
 //! still elect a leader. Messages carry no era; whoever carries them must keep the eras apart, and the caller must
 //! have made sure that the others are gone.
 
-use super::change::MembershipChange;
-use super::entry::{Entry, EntryKind, HardState};
+use super::change::{MembershipChange, Transition};
+use super::entry::{Entry, EntryKind, HardState, Membership};
 use super::replica::Raft;
-use crate::ids::{Era, Incarnation, NodeId, Term};
+use super::restore::Restored;
+use crate::ids::{Era, Incarnation, Index, NodeId, Term};
 
 /// What is to be written, at once and synced, to recover a replica.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -50,12 +51,7 @@ impl Raft {
     /// When it cannot go on alone.
     pub fn decree(&self, disk: Option<Incarnation>, era: Era) -> Result<Decree, DecreeError> {
         let id = self.config.id;
-        if let Some(leader) = self.leader() {
-            return Err(DecreeError::Led(leader));
-        }
-        if self.config.forgotten || self.config.observer {
-            return Err(DecreeError::Forgotten);
-        }
+        self.is_on_its_own()?;
         if self.has_lost_state() {
             return Err(DecreeError::NeedsSnapshot);
         }
@@ -63,6 +59,38 @@ impl Raft {
         if !self.membership.contains(id) || !means {
             return Err(DecreeError::NotMember);
         }
+        self.decreed(disk, era)
+    }
+
+    /// Whether it was born without members, and has got nothing since.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.apply.is_blank() && self.log.last_index() == Index(0)
+    }
+
+    /// The [decree](Self::decree) by which an [empty](Self::is_empty) replica begins its group anew: all that the
+    /// group had is lost. It is built anew by way of [`Restored::with_own_beginning`].
+    ///
+    /// # Errors
+    /// When it cannot go on alone.
+    pub fn first_decree(&self, era: Era) -> Result<Decree, DecreeError> {
+        self.is_on_its_own()?;
+        if !self.is_empty() {
+            return Err(DecreeError::NeedsSnapshot);
+        }
+        self.decreed(self.config.disk, era)
+    }
+
+    fn is_on_its_own(&self) -> Result<(), DecreeError> {
+        match self.leader() {
+            Some(leader) => Err(DecreeError::Led(leader)),
+            None if self.config.forgotten || self.config.observer => Err(DecreeError::Forgotten),
+            None => Ok(()),
+        }
+    }
+
+    fn decreed(&self, disk: Option<Incarnation>, era: Era) -> Result<Decree, DecreeError> {
+        let id = self.config.id;
         if era.number <= self.membership.era.number {
             return Err(DecreeError::Era(self.membership.era));
         }
@@ -72,5 +100,25 @@ impl Raft {
             entry: Entry { index, term, kind: EntryKind::Membership, data },
             hard_state: HardState { term, vote: Some(id), commit: index },
         })
+    }
+}
+
+impl Restored {
+    /// The same, but a replica whose log begins with its own [first decree](Raft::first_decree) is the founder of
+    /// its group: it has no snapshot to wait for.
+    #[must_use]
+    pub fn with_own_beginning(mut self, id: NodeId, disk: Incarnation) -> Self {
+        let is_own = |entry: &Entry| {
+            let is_first = entry.index == Index(1) && entry.kind == EntryKind::Membership;
+            is_first
+                && MembershipChange::decode(&entry.data).is_ok_and(|change| {
+                    matches!(change.transition, Transition::Recovery(era)
+                        if change == MembershipChange::recovery(id, Some(disk), era))
+                })
+        };
+        if self.membership == Membership::default() && self.tail.first().is_some_and(is_own) {
+            self.membership = Membership::of_disks([(id, disk)]);
+        }
+        self
     }
 }

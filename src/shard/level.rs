@@ -53,6 +53,8 @@ pub const LEVEL_NEWEST: u32 = 39;
 pub const PACKED_LEVEL: u32 = 2;
 /// The level from which on there are users and settings, and nodes tell each other which keys change.
 pub const SETTINGS_LEVEL: u32 = 7;
+/// The level from which on a data group that was recovered uses no number of a move again.
+pub const RECOVERED_LEVEL: u32 = 35;
 
 /// The protocol of nodes that know a level: 4 is that of the first.
 #[must_use]

@@ -45,7 +45,7 @@ pub use change::{
     Placement, VersionSummary,
 };
 pub use founding::stillborn;
-pub use level::{LEVEL_NEWEST, PACKED_LEVEL, SETTINGS_LEVEL, protocol_of};
+pub use level::{LEVEL_NEWEST, PACKED_LEVEL, RECOVERED_LEVEL, SETTINGS_LEVEL, protocol_of};
 pub use machine::{ApplyError, ConfigMachine, HISTORY_ROWS_MAX, OpenError, VERSIONS_KEPT};
 pub use moves::{MoveRules, Pair};
 pub use owners::{Actual, Bounds, BucketRange, FIRST_EPOCH, Owner, Owners, OwnersError, Run};

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::cluster::Cluster;
 use crate::ctl;
 use crate::gate;
-use crate::newcomer::{ran, wait_for_table};
+use crate::newcomer::{Newcomer, ran, wait_for_nodes, wait_for_table};
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::reply::Reply;
@@ -133,11 +133,6 @@ fn a_group_that_lost_its_majority_goes_on_and_its_past_is_refused() {
 #[test]
 fn a_move_begins_anew_when_its_source_was_recovered() {
     let mut cluster = Cluster::start_wide(gate::little(), 5, 1);
-    let done = |nodes: &Nodes, line: &str| {
-        let done =
-            nodes.ctl(&Vec::from_iter(["--timeout", "60"].into_iter().chain(line.split(' '))));
-        assert!(done.status.success(), "{line}: {}\n{}", outside::text(&done), nodes.node_logs());
-    };
     let mut client = cluster.client(1);
     let slot = client.line("CLUSTER KEYSLOT a").integer();
     done(&cluster, "group create 2 --replicas 3,4,5 --wait");
@@ -195,6 +190,72 @@ fn the_config_group_goes_on_from_the_newest_table_before_it_takes_any_change() {
     });
     eventually("the change is known", || has("late"));
     assert!(has("missed"), "{}", cluster.node_logs());
+}
+
+#[test]
+fn a_group_without_buckets_begins_anew_when_no_replica_is_left() {
+    let mut cluster = Cluster::start_calm();
+    let mut fourth = Newcomer::start(&cluster, 4);
+    wait_for_nodes(&cluster, 4);
+    write(&cluster, 1, "kept");
+    let library = "#!lua name=l\nredis.register_function('f', function() return 7 end)";
+    assert!(!cluster.client(1).command(&["FUNCTION", "LOAD", library]).is_error());
+    done(&cluster, "replica add 2 4 --wait");
+    (1..=NODES).for_each(|node| done(&cluster, &format!("replica remove 2 {node} --wait")));
+    let is_in_the_way = |nodes: &Nodes, words: &str| {
+        eventually(words, || outside::text(&recover(nodes, 2, &[])).contains(words));
+        let token = report(nodes, 2)["token"].as_str().expect("a token").to_owned();
+        assert_eq!(recover(nodes, 2, &["--confirm", &token]).status.code(), Some(2));
+    };
+
+    fourth.kill();
+    done(&cluster, "replica add 2 3");
+    is_in_the_way(&cluster, "it owns buckets");
+    fourth.run();
+    done(&cluster, "replica add 2 3 --wait");
+    done(&cluster, "replica remove 2 3 --wait");
+
+    // An operator switches off the machine of a group that has left.
+    done(&cluster, "leave 2 --wait");
+    fourth.kill();
+    let backup = cluster.folder.join("backup").display().to_string();
+    assert_eq!(ran(&cluster, &["backup", &backup])["keys"], KEYS);
+    done(&cluster, "replica add 2 3");
+    done(&cluster, "move 0 2");
+    is_in_the_way(&cluster, "eraftctl cancel --to 2");
+    done(&cluster, "cancel --to 2");
+    done(&cluster, "leave 2");
+    eventually("nothing is in the way", || report(&cluster, 2)["obstacle"].is_null());
+    confirm(&cluster, 2);
+    // Its state is not stored yet, and as a founder it had buckets once.
+    cluster.kill(SURVIVOR);
+    cluster.revive(SURVIVOR);
+    leads(&cluster, 2);
+    assert_eq!(cluster.client(1).line("DBSIZE").integer(), KEYS as i64);
+
+    fourth.run();
+    cluster.wait_for_status("the old replica is left behind", Duration::from_secs(30), |status| {
+        status.group(2).role_on(4) == Some("left-behind")
+    });
+    fourth.kill();
+    for line in ["node drain 4 --wait", "node remove 4", "replica add 2 1 --wait"] {
+        done(&cluster, line);
+    }
+    // It takes buckets and gives them, to a group that remembers its earlier moves.
+    done(&cluster, "move 0-16383 2 --wait");
+    assert_eq!(cluster.client(1).line("FCALL f 1 a"), Reply::Integer(7));
+    write(&cluster, 1, "after");
+    for line in ["verify", "leave 2 --wait"] {
+        done(&cluster, line);
+    }
+    ["kept", "after"].into_iter().for_each(|name| read(&cluster, 1, name, true));
+    eventually("all is well", || cluster.ctl(&["status", "--check"]).status.success());
+}
+
+/// `eraftctl`, which must work.
+fn done(nodes: &Nodes, line: &str) {
+    let done = nodes.ctl(&Vec::from_iter(["--timeout", "60"].into_iter().chain(line.split(' '))));
+    assert!(done.status.success(), "{line}: {}\n{}", outside::text(&done), nodes.node_logs());
 }
 
 /// A cluster that has lost two nodes.

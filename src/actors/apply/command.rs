@@ -27,6 +27,18 @@ pub enum Birth {
     Keys(Box<Genesis>),
 }
 
+impl Birth {
+    /// That of a replica which is no founder.
+    #[must_use]
+    pub fn without_buckets(&self) -> Self {
+        let mut birth = self.clone();
+        if let Self::Keys(genesis) = &mut birth {
+            genesis.buckets.clear();
+        }
+        birth
+    }
+}
+
 /// A replica's state, as found.
 #[derive(Clone, Debug)]
 pub struct Opened {

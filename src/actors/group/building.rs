@@ -110,11 +110,11 @@ pub(super) async fn build(
     let identity = live(&seed, generation).await?;
     let disk = identity.unwrap_or(seed.disk);
     found.set(Some(disk));
-    let founders = match identity {
-        None => seed.founders.clone(),
-        Some(_) => raft::Membership::default(),
+    let (birth, founders) = match identity {
+        None => (seed.birth.clone(), seed.founders.clone()),
+        Some(_) => (seed.birth.without_buckets(), raft::Membership::default()),
     };
-    let opened = seed.apply.open(group, generation, seed.birth.clone(), founders).await?;
+    let opened = seed.apply.open(group, generation, birth, founders).await?;
     let applied = opened.applied.index;
     let recovered = seed.log.recover(group, applied).await?;
     let recovered =
@@ -160,6 +160,7 @@ pub(super) async fn build(
     }
     let sizes = std::mem::take(&mut recovered.sizes);
     let restored = restored(recovered, opened.applied.index, opened.membership.clone());
+    let restored = restored.with_own_beginning(node, disk);
     let (line, voters) = (Line::of(&restored), restored.membership.voters.clone());
     let mut raft = Raft::new(config, restored).map_err(|error| match error {
         raft::RestoreError::Config(_) => BuildError::Final(error.to_string()),

@@ -85,6 +85,10 @@ pub struct Survivor {
     pub status: Status,
     /// Its state.
     pub stats: Stats,
+    /// The disk by which it is known, or would be.
+    pub disk: Incarnation,
+    /// It has nothing of its data group, and would begin that anew.
+    pub is_empty: bool,
     /// The members that run, and never vote again: their logs are damaged or old.
     pub forgetful: Vec<NodeId>,
     /// Why it cannot go on alone, as far as the replica itself knows.

@@ -27,7 +27,8 @@ impl GroupActor {
         let obstacle = core.driver.decree(era, None, now).err().map(|error| error.to_string());
         let token = token(self.seed.group, &status);
         let forgetful = core.driver.forgetful(now);
-        Some(Survivor { status, stats: self.seed.board.stats(), forgetful, obstacle, token })
+        let (stats, disk, is_empty) = (self.seed.board.stats(), core.disk, core.driver.is_empty());
+        Some(Survivor { status, stats, disk, is_empty, forgetful, obstacle, token })
     }
 
     /// How does it stand?
@@ -67,10 +68,17 @@ impl GroupActor {
             %group, %era, index = %hard_state.commit,
             "the group goes on with this replica alone, because a person says that its majority is lost"
         );
+        let is_empty = self.core.as_ref().is_some_and(|core| core.driver.is_empty());
         // From here on this life promises nothing.
         self.retire(None, context);
-        let (log, generation) = (self.seed.log.clone(), self.generation);
-        let writing = async move { log.decree(group, generation, entries, hard_state).await };
+        let (seed, generation, rows) = (self.seed.clone(), self.generation, self.newest_rows);
+        let writing = async move {
+            if is_empty {
+                // Earlier programs gave a founder that was born again the group's first buckets.
+                seed.apply.reset(group, rows).await?;
+            }
+            seed.log.decree(group, generation, entries, hard_state).await
+        };
         let writing = writing.into_actor(self).map(move |written, actor, context| {
             if actor.generation != generation {
                 return;

@@ -2,6 +2,7 @@
 
 mod address;
 mod admin;
+mod anew;
 mod birth;
 mod certificates;
 mod elastic;

@@ -6,10 +6,13 @@
 //! config group  the replica's log, synced, with an entry for the table ─► it leads
 //! ```
 //! The table is asked first where it can be, because it lets one replica of a group go on and no second. Asked again
-//! after a crash half way, the recovery that the table knows is carried on.
+//! after a crash half way, the recovery that the table knows is carried on. A replica that has nothing yet begins its
+//! group anew in the same way, if no key is lost by that (`anew.rs`).
 
+use super::anew;
 use crate::actors::config;
 use crate::actors::group::message::{GroupMessage, Survivor};
+use crate::actors::mailbox::Undelivered;
 use crate::actors::router::Router;
 use crate::actors::shared::Shared;
 use crate::ids::{Era, GroupId, Incarnation, NodeId};
@@ -34,7 +37,8 @@ pub(super) async fn recover(
 ) -> AdminResponse {
     let answered = async {
         let survivor = stand(shared, group).await?;
-        let report = report(shared, group, &survivor);
+        let obstacle = obstacle(shared, router, group, &survivor).await;
+        let report = report(shared, group, &survivor, obstacle);
         let Some(token) = token else {
             return Ok(AdminResponse::Recovery(Box::new(report)));
         };
@@ -56,7 +60,14 @@ pub(super) async fn recover(
 async fn stand(shared: &Shared, group: GroupId) -> Result<Survivor, String> {
     let (reply, survivor) = oneshot::channel();
     let asked = shared.try_send(group, GroupMessage::Stand(reply));
-    asked.map_err(|trouble| format!("{group} here: {trouble}"))?;
+    asked.map_err(|trouble| match trouble {
+        Undelivered::NoReplica => format!(
+            "{} has no replica of {group}: `eraftctl status` shows where they are, and `eraftctl recover --help` \
+             what to do if none is left",
+            shared.node
+        ),
+        Undelivered::Full => format!("{group} here: {trouble}"),
+    })?;
     let survivor = survivor.await.ok().flatten();
     survivor.ok_or_else(|| match shared.replica(group).map(|replica| replica.board) {
         Some(board) if board.left_behind.load(std::sync::atomic::Ordering::Relaxed) => format!(
@@ -71,8 +82,29 @@ async fn stand(shared: &Shared, group: GroupId) -> Result<Survivor, String> {
     })
 }
 
-fn report(shared: &Shared, group: GroupId, survivor: &Survivor) -> RecoveryReport {
-    let Survivor { status, stats, forgetful, obstacle, token } = survivor;
+async fn obstacle(
+    shared: &Shared,
+    router: &Router,
+    group: GroupId,
+    survivor: &Survivor,
+) -> Option<String> {
+    let Survivor { status, is_empty, forgetful, obstacle, .. } = survivor;
+    if *is_empty {
+        let harm = anew::check(shared, router, group).await.err();
+        return harm.or_else(|| obstacle.clone()).or_else(|| without_config(shared, group));
+    }
+    let obstacle = obstacle.clone().or_else(|| reachable(shared, &status.membership, forgetful));
+    let obstacle = obstacle.or_else(|| without_config(shared, group));
+    obstacle.or_else(|| foreseen(shared, group, &status.membership))
+}
+
+fn report(
+    shared: &Shared,
+    group: GroupId,
+    survivor: &Survivor,
+    obstacle: Option<String>,
+) -> RecoveryReport {
+    let Survivor { status, stats, token, .. } = survivor;
     let membership = &status.membership;
     let now = shared.mono();
     let others = membership.everyone().into_iter().filter(|node| *node != shared.node);
@@ -83,7 +115,6 @@ fn report(shared: &Shared, group: GroupId, survivor: &Survivor) -> RecoveryRepor
         connected: shared.peers.is_connected(node),
         silent_millis: shared.watch().silent_millis(node, now),
     };
-    let obstacle = obstacle.clone().or_else(|| reachable(shared, membership, forgetful));
     RecoveryReport {
         group,
         node: shared.node,
@@ -99,7 +130,7 @@ fn report(shared: &Shared, group: GroupId, survivor: &Survivor) -> RecoveryRepor
         bytes: stats.bytes,
         others: others.map(seen).collect(),
         uptime_seconds: now.0 / 1_000,
-        obstacle: obstacle.or_else(|| foreseen(shared, group, membership)),
+        obstacle,
         token: token.clone(),
     }
 }
@@ -123,15 +154,15 @@ fn reachable(shared: &Shared, membership: &Membership, forgetful: &[NodeId]) -> 
     })
 }
 
+fn without_config(shared: &Shared, group: GroupId) -> Option<String> {
+    let config = shared.replica(GroupId::CONFIG)?;
+    (group != GroupId::CONFIG && config.board.leader().is_none()).then(|| {
+        "the config group has no leader, and must say who goes on: recover group 0 first".into()
+    })
+}
+
 /// What the table has against it.
 fn foreseen(shared: &Shared, group: GroupId, membership: &Membership) -> Option<String> {
-    let config = shared.replica(GroupId::CONFIG);
-    if group != GroupId::CONFIG && config.is_some_and(|config| config.board.leader().is_none()) {
-        return Some(
-            "the config group has no leader, and must say who goes on: recover group 0 first"
-                .into(),
-        );
-    }
     let known = known(shared, group)?;
     let own = (shared.node, membership.disk(shared.node));
     let (later, foreign) =
@@ -153,15 +184,20 @@ async fn go_on(
     token: String,
 ) -> Result<AdminResponse, String> {
     let membership = &survivor.status.membership;
-    let from = membership.era;
+    let (mut from, mut disk) = (membership.era, membership.disk(shared.node));
+    if survivor.is_empty {
+        // It knows no era. It ends the table's, unless that is the one which it was about to begin.
+        let is_own = |it: &Recovery| (it.node, it.disk) == (shared.node, survivor.disk);
+        from = known(shared, group).filter(|it| !is_own(it)).map_or(from, |it| it.era);
+        disk = Some(survivor.disk);
+    }
     let begun = known(shared, group).filter(|known| known.era.number > from.number);
     let era = match begun {
         Some(begun) => begun.era,
         None => Era { number: from.number + 1, mark: random()? },
     };
     if group != GroupId::CONFIG {
-        let disk = membership.disk(shared.node).unwrap_or(Incarnation(0));
-        let recovery = Recovery { era, node: shared.node, disk };
+        let recovery = Recovery { era, node: shared.node, disk: disk.unwrap_or(Incarnation(0)) };
         let command = ConfigCommand::Recover { group, from, recovery };
         let request = ConfigRequest { by: Author::Node(shared.node), command };
         match config::change(router, &request).await? {

@@ -74,7 +74,7 @@ async fn moment(
 }
 
 /// One reply of each group.
-async fn ask(
+pub(super) async fn ask(
     router: &Router,
     asked: impl Iterator<Item = (GroupId, Work)>,
 ) -> Result<Vec<Reply>, String> {

@@ -153,6 +153,9 @@ pub(crate) enum Command {
     /// Without --confirm it changes nothing: it shows what that replica has, what may
     /// be lost, and a token. With the token it is done. Stop the nodes of the other
     /// replicas first. If group 0 has lost its majority too, it comes first.
+    ///
+    /// A group of which no replica is left can begin anew if it owns no buckets: give it
+    /// a replica on a living node (`eraftctl replica add GROUP N`), and recover that.
     #[command(verbatim_doc_comment)]
     Recover(Recover),
     /// Lets the cluster use what is new, once every node runs the newer program.

@@ -4,6 +4,7 @@ use crate::answer::{Answer, Trouble, print, print_json};
 use crate::args::Recover;
 use crate::leader::answered;
 use crate::reach::Reach;
+use eraft::ids::{GroupId, Index};
 use eraft::net::message::{AdminRequest, AdminResponse, MemberSeen, RecoveryReport};
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -19,6 +20,7 @@ pub(crate) async fn run(reach: &Reach, asked: &Recover) -> Result<Answer, Troubl
     let request = AdminRequest::Recover { group: asked.group, token: asked.confirm.clone() };
     match reach.ask(&address, &request).await? {
         AdminResponse::Recovery(report) if reach.json => print_json(&document(&report))?,
+        AdminResponse::Recovery(report) if is_empty(&report) => print(text_of_empty(&report))?,
         AdminResponse::Recovery(report) => print(text(&report))?,
         AdminResponse::Recovered { group, era, table } => {
             if reach.json {
@@ -124,14 +126,34 @@ fn text(report: &RecoveryReport) -> String {
             .into(),
     );
     lines.push(String::new());
-    lines.push(match &report.obstacle {
+    lines.push(next_step(report));
+    lines.join("\n")
+}
+
+/// Whether it is of a data group, and has got nothing of that yet.
+fn is_empty(report: &RecoveryReport) -> bool {
+    report.group != GroupId::CONFIG && report.disk.is_none() && report.last == Index(0)
+}
+
+fn text_of_empty(report: &RecoveryReport) -> String {
+    format!(
+        "Node {} has nothing of group {}, which would begin anew there, empty. That is only done if other\n\
+         groups serve all buckets, so no key is lost. Old replicas that come back are left behind.\n\n{}",
+        report.node.0,
+        report.group.0,
+        next_step(report)
+    )
+}
+
+fn next_step(report: &RecoveryReport) -> String {
+    let RecoveryReport { group, node, token, .. } = report;
+    match &report.obstacle {
         Some(obstacle) => format!("It cannot be recovered now: {obstacle}."),
         None => format!(
-            "To go on with node {} alone:\n  eraftctl recover {} --node {} --confirm {}",
-            node.0, group.0, node.0, report.token
+            "To go on with node {} alone:\n  eraftctl recover {} --node {} --confirm {token}",
+            node.0, group.0, node.0
         ),
-    });
-    lines.join("\n")
+    }
 }
 
 fn seen(other: &MemberSeen, uptime_seconds: u64) -> String {
@@ -152,7 +174,7 @@ fn seen(other: &MemberSeen, uptime_seconds: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use eraft::ids::{GroupId, Incarnation, Index, NodeId, Term};
+    use eraft::ids::{Incarnation, NodeId, Term};
 
     fn report(last: u64) -> RecoveryReport {
         let other = |node, silent_millis| MemberSeen {

@@ -112,6 +112,32 @@ fn nobody_goes_on_alone_who_has_a_leader_or_lacks_state() {
 }
 
 #[test]
+fn an_empty_replica_begins_its_group_anew_and_no_other_takes_itself_for_the_founder() {
+    let config = Config { disk: Some(DISK), ..Config::new(n(1), 7) };
+    let mut empty = Raft::new(config.clone(), Restored::default()).expect("it fits together");
+    let Decree { entry, hard_state } = empty.first_decree(ERA).expect("nobody leads");
+    let (terms, last) = (vec![(entry.index, entry.term)], entry.index);
+    let restored = Restored { hard_state, terms, last, tail: vec![entry], ..Restored::default() };
+    let started = |id, disk| {
+        let restored = restored.clone().with_own_beginning(id, disk);
+        Raft::new(Config { id, disk: Some(disk), ..config.clone() }, restored).expect("it fits")
+    };
+    let mut founder = started(n(1), DISK);
+    for _ in 0..100 {
+        work(&mut founder);
+        founder.tick();
+    }
+    assert_eq!((founder.role(), founder.membership().era), (Role::Leader, ERA));
+    for mut other in [started(n(2), DISK), started(n(1), Incarnation(6))] {
+        assert_eq!(work(&mut other), [], "its state has to be a snapshot");
+        assert_eq!(other.first_decree(ERA), Err(DecreeError::NeedsSnapshot));
+    }
+    assert_eq!(raft(survivor()).first_decree(ERA), Err(DecreeError::NeedsSnapshot));
+    empty.step(heartbeat(1)).expect("a leader");
+    assert_eq!(empty.first_decree(ERA), Err(DecreeError::Led(n(2))));
+}
+
+#[test]
 fn a_recovery_is_no_proposal_and_no_way_back() {
     let mut raft = raft(decreed(survivor()));
     work(&mut raft);

@@ -13,12 +13,9 @@ use crate::kv::migration::MoveRecord;
 #[cfg(doc)]
 use crate::raft::Raft;
 use crate::raft::{Decree, DecreeError, Entry, EntryKind, HardState, Membership, Role, Status};
-use crate::shard::ConfigPayload;
+use crate::shard::{ConfigPayload, RECOVERED_LEVEL};
 use crate::time::MonoMillis;
 use std::sync::Arc;
-
-/// The first feature level with [`MoveRecord::Recovered`].
-const RECOVERED_LEVEL: u32 = 35;
 
 impl Driver {
     /// The life of this driver: completions of another are dropped.
@@ -39,6 +36,12 @@ impl Driver {
         self.caretaker.forgetful(self.raft.membership(), now)
     }
 
+    /// Whether it has nothing of its data group, so that its decree would begin the group anew.
+    #[must_use]
+    pub fn is_empty(&self) -> bool {
+        self.kind == PayloadKind::Keys && self.raft.is_empty()
+    }
+
     /// What lets this replica go on alone in a later era: see [`Raft::decree`]. An entry of the same write comes before
     /// all that anybody may ask for. In a data group it ends moves and watches, which may rest on what is lost; in
     /// the config group it is `told`.
@@ -51,8 +54,10 @@ impl Driver {
         told: Option<ConfigPayload>,
         now: MonoMillis,
     ) -> Result<(Vec<Entry>, HardState), DecreeError> {
-        let disk = self.raft.membership().disk(self.node);
-        let Decree { entry, hard_state } = self.raft.decree(disk, era)?;
+        let Decree { entry, hard_state } = match self.is_empty() && self.level >= RECOVERED_LEVEL {
+            true => self.raft.first_decree(era)?,
+            false => self.raft.decree(self.raft.membership().disk(self.node), era)?,
+        };
         let data = match (self.kind, told) {
             (PayloadKind::Config, Some(told)) => told.encode().into(),
             (PayloadKind::Keys, _) if self.level >= RECOVERED_LEVEL => {

@@ -74,10 +74,15 @@ fn replicas(seen: &Seen, damaged: &[(GroupId, NodeId)]) -> Result<Vec<Replica>, 
         Trouble::new(format!("the config table is not known: {why}; see `eraftctl status`"))
     })?;
     let (mut found, mut reads) = (Vec::new(), BTreeMap::<NodeId, u32>::new());
+    let owners = table.owning_groups();
     for group in table.groups.keys().filter(|group| **group != GroupId::CONFIG) {
-        let all =
-            seen.said.iter().filter_map(|said| said.1.as_ref().ok()).flat_map(|it| &it.groups);
-        let newest = all.filter(|one| one.group == *group).map(|one| one.applied.0).max();
+        let all = seen.said.iter().filter_map(|said| said.1.as_ref().ok());
+        let all = all.flat_map(|it| &it.groups).filter(|one| one.group == *group);
+        // It may be lost. If it has buckets after all, no moment is named: each must be somebody's.
+        if !owners.contains(group) && all.clone().all(|one| one.role != "leader") {
+            continue;
+        }
+        let newest = all.map(|one| one.applied.0).max();
         let replicas = seen.said.iter().filter_map(|said| {
             let (node, status) = (id(said)?, said.1.as_ref().ok()?);
             let own = status.groups.iter().find(|one| one.group == *group)?;
