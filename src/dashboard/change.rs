@@ -5,6 +5,7 @@ use super::answer::{Answer, Refusal, document};
 use super::survey::Survey;
 use crate::ids::{GroupId, NodeId, TableVersion};
 use crate::net::message::{AdminRequest, AdminResponse, TableAnswer};
+use crate::report::goal::Goal;
 use crate::report::{absence, number, plan};
 use crate::shard::{
     Author, ConfigCommand, ConfigRefusal, ConfigReply, Pair, Placement, Table, stillborn,
@@ -88,10 +89,15 @@ struct Shown {
 
 /// What would happen.
 pub(super) async fn plan(survey: &Arc<Survey>, body: &[u8]) -> Answer {
-    let (_, mut plan) = prepare(survey, read(body)?, true).await?;
+    let (command, before, after) = prepare(survey, read(body)?).await?;
+    let mut plan = plan::Document::new(&before, &after, true);
     let look = survey.look().await;
     plan.weigh(&survey.count(&look, plan.leaving()).await, &look.said);
-    Ok(document(&Shown { text: plan.text(), plan }))
+    let mut lines = vec![plan.text()];
+    lines.extend(plan::warnings(&before, &after, &look.said));
+    let movers = Goal::new(&command, &before, &after).movers(&after);
+    lines.extend(absence::stalled(&movers, &after, &look.said));
+    Ok(document(&Shown { text: lines.join("\n"), plan }))
 }
 
 /// Lets it happen.
@@ -100,7 +106,8 @@ pub(super) async fn carry_out(survey: &Arc<Survey>, body: &[u8], by: Author) -> 
     if wish.planned_on.is_none() {
         return Err(Refusal::bad("planned_on is missing; /api/v1/plan tells it"));
     }
-    let (command, mut plan) = prepare(survey, wish, false).await?;
+    let (command, before, after) = prepare(survey, wish).await?;
+    let mut plan = plan::Document::new(&before, &after, false);
     plan.version = match survey.local.ask(AdminRequest::Change(command), by).await {
         AdminResponse::Config(ConfigReply::Changed(now) | ConfigReply::Unchanged(now)) => now.0,
         AdminResponse::Config(ConfigReply::Refused(why)) => return Err(conflict(why)),
@@ -127,11 +134,11 @@ fn read(body: &[u8]) -> Result<Wish, Refusal> {
     serde_json::from_slice(body).map_err(Refusal::bad)
 }
 
+/// The command, and the table before and after it.
 async fn prepare(
     survey: &Arc<Survey>,
     wish: Wish,
-    dry_run: bool,
-) -> Result<(ConfigCommand, plan::Document), Refusal> {
+) -> Result<(ConfigCommand, Table, Table), Refusal> {
     let before = table(survey, None).await?;
     let planned_on = wish.planned_on.unwrap_or(before.version);
     // The command names no version, and would end moves that its plan has not shown.
@@ -151,7 +158,7 @@ async fn prepare(
             return Err(Refusal::new(StatusCode::CONFLICT, why));
         }
     }
-    Ok((command, plan::Document::new(&before, &after, dry_run)))
+    Ok((command, before, after))
 }
 
 fn conflict(why: ConfigRefusal) -> Refusal {

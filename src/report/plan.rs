@@ -3,6 +3,7 @@
 use super::count::{Counts, share_of};
 use super::said::Said;
 use super::table::bytes;
+use super::{absence, room};
 use crate::ids::{Bucket, GroupId, NodeId};
 use crate::limits::BUCKETS;
 use crate::shard::{Bounds, BucketRange, GroupInfo, MoveRules, Table};
@@ -240,6 +241,22 @@ fn rules(before: &MoveRules, after: &MoveRules) -> Vec<String> {
         None => Some("moves go as fast as they can".to_owned()),
     };
     paused.chain(ended.map(|pair| format!("{pair} go on"))).chain(rate).collect()
+}
+
+/// Whether a group is to have its replicas on other nodes than before.
+#[must_use]
+pub fn places_replicas(before: &Table, after: &Table) -> bool {
+    let was = |group| before.groups.get(group).map(|was| &was.replicas);
+    after.groups.iter().any(|(group, info)| was(group) != Some(&info.replicas))
+}
+
+/// Where it puts them on nodes that are away, or have no room.
+#[must_use]
+pub fn warnings(before: &Table, after: &Table, said: &[Said]) -> Vec<String> {
+    if !places_replicas(before, after) {
+        return Vec::new();
+    }
+    [absence::warnings(before, after, said), room::warnings(after, said)].concat()
 }
 
 fn groups(before: &Table, after: &Table) -> Vec<Group> {

@@ -133,6 +133,12 @@ fn a_move_to_a_group_that_is_away_is_told() {
     };
     assert!(warns(&["move", "0", "3", "--dry-run"]) && warns(&["move", "0", "3"]));
     assert!(!warns(&["move", "1", "2"]), "that one does not wait for it");
+    let url = format!("http://{}/api/v1/plan", cluster.http(1));
+    let shows = |group: u32| {
+        let wish = json!({ "action": "move", "buckets": "2", "group": group });
+        post(&url, &wish, &[]).1["text"].as_str().expect("a plan").contains("has no majority")
+    };
+    assert!(shows(3) && !shows(2));
 }
 
 #[test]

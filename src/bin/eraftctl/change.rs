@@ -13,12 +13,10 @@ use eraft::client::Client;
 use eraft::ids::{GroupId, NodeId, TableVersion};
 use eraft::net::message::{AdminRequest, AdminResponse, NodeStatus};
 use eraft::report::goal::Goal;
-use eraft::report::plan::Document;
+use eraft::report::plan::{Document, places_replicas, warnings};
 use eraft::report::said::{Said, everyone};
-use eraft::report::{absence, count, room};
-use eraft::shard::{
-    ConfigCommand, ConfigRefusal, ConfigReply, GroupInfo, NodeInfo, Pair, Table, stillborn,
-};
+use eraft::report::{absence, count};
+use eraft::shard::{ConfigCommand, ConfigRefusal, ConfigReply, NodeInfo, Pair, Table, stillborn};
 use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
@@ -265,10 +263,7 @@ async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answ
 /// What the nodes tell at once, if a change places replicas. To be asked before it is sent: a replica may be gone a
 /// moment later.
 pub(crate) async fn survey(reach: &Reach, before: &Table, after: &Table) -> Vec<Said> {
-    let is_placed_anew = |(group, info): (_, &GroupInfo)| {
-        before.groups.get(group).is_none_or(|was| was.replicas != info.replicas)
-    };
-    if !after.groups.iter().any(is_placed_anew) {
+    if !places_replicas(before, after) {
         return Vec::new();
     }
     ask_all(reach, after).await
@@ -286,11 +281,6 @@ async fn warn_of_stalls(reach: &Reach, goal: &Goal, table: &Table, deadline: Ins
         let said = timeout_at(deadline, ask_all(reach, table)).await.unwrap_or_default();
         absence::stalled(&groups, table, &said).iter().for_each(|warning| say(warning));
     }
-}
-
-/// Where it puts them on nodes that are away, or have no room.
-pub(crate) fn warnings(before: &Table, after: &Table, said: &[Said]) -> Vec<String> {
-    [absence::warnings(before, after, said), room::warnings(after, said)].concat()
 }
 
 fn print_document(reach: &Reach, document: &Document) -> Result<(), Trouble> {

@@ -4,6 +4,7 @@
 use crate::answer::{Answer, Trouble, print, print_json, say};
 use crate::change::{self, Sent};
 use crate::reach::{Reach, newest, refused};
+use eraft::report::plan;
 use eraft::report::replica::{Wished, is_so};
 use eraft::report::said::everyone;
 use eraft::shard::ConfigCommand;
@@ -22,9 +23,7 @@ pub(crate) async fn run(reach: &Reach, wished: Wished) -> Result<Answer, Trouble
     let client = reach.client().await?;
     let before = newest(&client).await?;
     let warnings = match before.after(&command) {
-        Ok(after) => {
-            change::warnings(&before, &after, &change::survey(reach, &before, &after).await)
-        }
+        Ok(after) => plan::warnings(&before, &after, &change::survey(reach, &before, &after).await),
         Err(_) => Vec::new(),
     };
     let (version, changed) = match change::send(&client, &command).await? {
