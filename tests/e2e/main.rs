@@ -79,6 +79,7 @@ mod metrics;
 mod moves;
 mod moves_cost;
 mod moves_history;
+mod moves_met;
 mod moves_seen;
 mod moves_size;
 mod multi_key;
