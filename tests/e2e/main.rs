@@ -92,6 +92,7 @@ mod published;
 mod queues;
 mod readiness;
 mod recover;
+mod recover_empty;
 mod redis_compare;
 mod redis_random;
 mod released;

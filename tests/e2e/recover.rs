@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::cluster::Cluster;
 use crate::ctl;
 use crate::gate;
-use crate::newcomer::{Newcomer, ran, wait_for_nodes, wait_for_table};
+use crate::newcomer::{ran, wait_for_table};
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::reply::Reply;
@@ -19,7 +19,7 @@ use crate::talk::{eventually, until};
 /// The one that goes on.
 pub(crate) const SURVIVOR: u16 = 3;
 pub(crate) const LOST: [u16; 2] = [1, 2];
-const KEYS: usize = 60;
+pub(crate) const KEYS: usize = 60;
 const GROUPS: [u64; 3] = [0, 1, 2];
 
 #[test]
@@ -192,68 +192,8 @@ fn the_config_group_goes_on_from_the_newest_table_before_it_takes_any_change() {
     assert!(has("missed"), "{}", cluster.node_logs());
 }
 
-#[test]
-fn a_group_without_buckets_begins_anew_when_no_replica_is_left() {
-    let mut cluster = Cluster::start_calm();
-    let mut fourth = Newcomer::start(&cluster, 4);
-    wait_for_nodes(&cluster, 4);
-    write(&cluster, 1, "kept");
-    let library = "#!lua name=l\nredis.register_function('f', function() return 7 end)";
-    assert!(!cluster.client(1).command(&["FUNCTION", "LOAD", library]).is_error());
-    done(&cluster, "replica add 2 4 --wait");
-    (1..=NODES).for_each(|node| done(&cluster, &format!("replica remove 2 {node} --wait")));
-    let is_in_the_way = |nodes: &Nodes, words: &str| {
-        eventually(words, || outside::text(&recover(nodes, 2, &[])).contains(words));
-        let token = report(nodes, 2)["token"].as_str().expect("a token").to_owned();
-        assert_eq!(recover(nodes, 2, &["--confirm", &token]).status.code(), Some(2));
-    };
-
-    fourth.kill();
-    done(&cluster, "replica add 2 3");
-    is_in_the_way(&cluster, "it owns buckets");
-    fourth.run();
-    done(&cluster, "replica add 2 3 --wait");
-    done(&cluster, "replica remove 2 3 --wait");
-
-    // An operator switches off the machine of a group that has left.
-    done(&cluster, "leave 2 --wait");
-    fourth.kill();
-    let backup = cluster.folder.join("backup").display().to_string();
-    assert_eq!(ran(&cluster, &["backup", &backup])["keys"], KEYS);
-    done(&cluster, "replica add 2 3");
-    done(&cluster, "move 0 2");
-    is_in_the_way(&cluster, "eraftctl cancel --to 2");
-    done(&cluster, "cancel --to 2");
-    done(&cluster, "leave 2");
-    eventually("nothing is in the way", || report(&cluster, 2)["obstacle"].is_null());
-    confirm(&cluster, 2);
-    // Its state is not stored yet, and as a founder it had buckets once.
-    cluster.kill(SURVIVOR);
-    cluster.revive(SURVIVOR);
-    leads(&cluster, 2);
-    assert_eq!(cluster.client(1).line("DBSIZE").integer(), KEYS as i64);
-
-    fourth.run();
-    cluster.wait_for_status("the old replica is left behind", Duration::from_secs(30), |status| {
-        status.group(2).role_on(4) == Some("left-behind")
-    });
-    fourth.kill();
-    for line in ["node drain 4 --wait", "node remove 4", "replica add 2 1 --wait"] {
-        done(&cluster, line);
-    }
-    // It takes buckets and gives them, to a group that remembers its earlier moves.
-    done(&cluster, "move 0-16383 2 --wait");
-    assert_eq!(cluster.client(1).line("FCALL f 1 a"), Reply::Integer(7));
-    write(&cluster, 1, "after");
-    for line in ["verify", "leave 2 --wait"] {
-        done(&cluster, line);
-    }
-    ["kept", "after"].into_iter().for_each(|name| read(&cluster, 1, name, true));
-    eventually("all is well", || cluster.ctl(&["status", "--check"]).status.success());
-}
-
 /// `eraftctl`, which must work.
-fn done(nodes: &Nodes, line: &str) {
+pub(crate) fn done(nodes: &Nodes, line: &str) {
     let done = nodes.ctl(&Vec::from_iter(["--timeout", "60"].into_iter().chain(line.split(' '))));
     assert!(done.status.success(), "{line}: {}\n{}", outside::text(&done), nodes.node_logs());
 }
@@ -347,7 +287,7 @@ fn read_in_time(nodes: &Nodes, through: u16, name: &str) {
     read(nodes, through, name, true);
 }
 
-fn home(nodes: &Nodes, node: u16) -> std::path::PathBuf {
+pub(crate) fn home(nodes: &Nodes, node: u16) -> std::path::PathBuf {
     nodes.folder.join(format!("node-{node}"))
 }
 
@@ -356,7 +296,7 @@ fn aside(nodes: &Nodes, node: u16) -> std::path::PathBuf {
 }
 
 /// `eraftctl recover GROUP`, of the survivor unless another is named.
-fn recover(nodes: &Nodes, group: u64, more: &[&str]) -> std::process::Output {
+pub(crate) fn recover(nodes: &Nodes, group: u64, more: &[&str]) -> std::process::Output {
     let (group, node) = (group.to_string(), SURVIVOR.to_string());
     let mut args = vec!["--timeout", "20", "recover", &group];
     if !more.contains(&"--node") {
@@ -366,14 +306,14 @@ fn recover(nodes: &Nodes, group: u64, more: &[&str]) -> std::process::Output {
     nodes.ctl(&args)
 }
 
-fn report(nodes: &Nodes, group: u64) -> Value {
+pub(crate) fn report(nodes: &Nodes, group: u64) -> Value {
     let output = recover(nodes, group, &["--json"]);
     assert!(output.status.success(), "{}\n{}", outside::text(&output), nodes.node_logs());
     serde_json::from_slice(&output.stdout).expect("a document")
 }
 
 /// Looks, and confirms what was seen.
-fn confirm(nodes: &Nodes, group: u64) {
+pub(crate) fn confirm(nodes: &Nodes, group: u64) {
     let report = report(nodes, group);
     assert!(report["obstacle"].is_null(), "{report}");
     let token = report["token"].as_str().expect("a token");
@@ -383,7 +323,7 @@ fn confirm(nodes: &Nodes, group: u64) {
     assert_eq!((&done["era"], &done["table"]), (&Value::from(1), &Value::from(true)), "{done}");
 }
 
-fn leads(nodes: &Nodes, group: u64) {
+pub(crate) fn leads(nodes: &Nodes, group: u64) {
     eventually("node 3 leads", || {
         nodes.try_status().is_ok_and(|status| status.leaders().contains(&(group, Some(SURVIVOR))))
     });
@@ -399,7 +339,7 @@ fn are_left_behind(nodes: &Nodes) {
     });
 }
 
-fn write(nodes: &Nodes, through: u16, name: &str) {
+pub(crate) fn write(nodes: &Nodes, through: u16, name: &str) {
     let mut client = nodes.client(through);
     for n in 0..KEYS {
         let reply = client.command(&["SET", &format!("{name}:{n}"), &format!("{name} {n}")]);
@@ -408,7 +348,7 @@ fn write(nodes: &Nodes, through: u16, name: &str) {
 }
 
 /// All keys of this name are there, or none is.
-fn read(nodes: &Nodes, through: u16, name: &str, there: bool) {
+pub(crate) fn read(nodes: &Nodes, through: u16, name: &str, there: bool) {
     let mut client = nodes.client(through);
     for n in 0..KEYS {
         let reply = client.command(&["GET", &format!("{name}:{n}")]);

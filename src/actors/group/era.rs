@@ -16,7 +16,8 @@ use crate::raft::{EntryKind, MembershipChange, Restored, Transition};
 pub enum Line {
     /// It is being built.
     Unknown,
-    /// It has no state yet, and goes along with the era that it heard last.
+    /// It has no state yet, and goes along with the era that it heard last. With entries of an earlier one it is
+    /// made again.
     Blank(Era),
     /// It is in this one.
     In(Era),

@@ -113,6 +113,19 @@ impl GroupActor {
         era: Era,
         context: &mut Context<Self>,
     ) -> bool {
+        if matches!(self.line, Line::Blank(own) if era.number > own.number)
+            && let Some(disk) =
+                self.core.as_ref().filter(|it| it.driver.has_log()).map(|it| it.disk)
+        {
+            // The group may have begun anew: then the same indexes and terms stand for other entries.
+            tracing::warn!(
+                group = %self.seed.group, %era,
+                "the replica is removed and made again: it has entries from before a recovery, and no state"
+            );
+            self.retire(None, context);
+            self.count_for_nothing(disk);
+            return false;
+        }
         let verdict = self.line.hear(era);
         if verdict == Verdict::Listen {
             return true;

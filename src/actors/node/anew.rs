@@ -51,7 +51,7 @@ pub(super) async fn check(shared: &Shared, router: &Router, group: GroupId) -> R
     }
     BucketRange::have_each_once(served).then_some(()).ok_or_else(|| {
         "other groups do not serve all buckets. Ask again when no others move (`eraftctl moves`); if it stays \
-         so, this group had taken some, and a backup has to bring their keys into a new cluster"
+         so, this group may have been handed some: see docs/recovery.md for what cannot be mended"
             .into()
     })
 }

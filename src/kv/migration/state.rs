@@ -166,13 +166,13 @@ impl Moves {
     }
 
     /// Moves that were handed off, and all of whose buckets others have served since. A group that was recovered may
-    /// have lost that it forgot them, and their destinations ask no more. `elsewhere`: the epoch in which another
-    /// group owns a bucket.
+    /// have lost that it forgot them, and their destinations ask no more; nor does one that has begun anew.
+    /// `elsewhere`: the epoch in which another group owns a bucket that went to this one.
     #[must_use]
-    pub fn arrived(&self, elsewhere: impl Fn(Bucket) -> Option<Epoch>) -> Vec<u64> {
+    pub fn arrived(&self, elsewhere: impl Fn(Bucket, GroupId) -> Option<Epoch>) -> Vec<u64> {
         let is_one = |outgoing: &Outgoing| {
-            outgoing.phase != OutgoingPhase::Moving
-                && outgoing.ranges.buckets().all(|bucket| elsewhere(bucket) > Some(outgoing.epoch))
+            let has_arrived = |bucket| elsewhere(bucket, outgoing.to) > Some(outgoing.epoch);
+            outgoing.phase != OutgoingPhase::Moving && outgoing.ranges.buckets().all(has_arrived)
         };
         self.outgoing().filter(|(_, outgoing)| is_one(outgoing)).map(|(number, _)| number).collect()
     }

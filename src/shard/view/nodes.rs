@@ -79,7 +79,8 @@ impl ClusterView {
         Some(line)
     }
 
-    /// Grows with every version of the table and every election, and is nowhere exceeded.
+    /// Grows with every version of the table and every election, and is nowhere exceeded. It drops when a group
+    /// begins anew.
     fn current_epoch(&self) -> u64 {
         let terms = self.groups.values().map(|group| group.term.0);
         terms.fold(self.table.version.0, u64::saturating_add)

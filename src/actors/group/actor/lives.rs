@@ -122,6 +122,11 @@ impl GroupActor {
              its group, by a majority without it, has removed it; then it begins anew and gets all data again. If it \
              is the only replica, keep this directory: a backup or `eraftd salvage` brings its keys into a new cluster"
         );
+        self.count_for_nothing(disk);
+    }
+
+    /// The poller asks its group to let it go.
+    pub(in crate::actors::group) fn count_for_nothing(&mut self, disk: Incarnation) {
         let board = &self.seed.board;
         board.belongs.store(false, Relaxed);
         board.forgotten.store(true, Relaxed);

@@ -36,6 +36,12 @@ impl Driver {
         self.caretaker.forgetful(self.raft.membership(), now)
     }
 
+    /// Whether it has ever got an entry or a snapshot.
+    #[must_use]
+    pub fn has_log(&self) -> bool {
+        self.raft.last_index() > Index(0)
+    }
+
     /// Whether it has nothing of its data group, so that its decree would begin the group anew.
     #[must_use]
     pub fn is_empty(&self) -> bool {
