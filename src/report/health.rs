@@ -258,9 +258,16 @@ impl<'a> Health<'a> {
         if voters.iter().all(has_failed) {
             return format!("{what}: it has failed on {}, see the log there", names(voters));
         }
-        let step = match away.iter().all(has_failed) {
-            true => format!("it has failed on {}, see the log there and mend it", names(&away)),
-            false => format!("bring {} back", names(&away)),
+        // After a drain the table wishes for nodes that run, and wait to be let in.
+        let is_lost =
+            |node: &NodeId| group.replicas.get(node).is_none_or(|one| one.role != "joining");
+        let lost = Vec::from_iter(away.iter().copied().filter(is_lost));
+        let step = if away.iter().all(has_failed) {
+            format!("it has failed on {}, see the log there and mend it", names(&away))
+        } else if lost.is_empty() {
+            "bring back the nodes or disks that had its replicas".into()
+        } else {
+            format!("bring {} back", names(&lost))
         };
         format!(
             "{what}: {step}; only if that is impossible for good, see `eraftctl recover --help`"

@@ -164,6 +164,19 @@ fn a_group_without_any_living_replica_is_named_first() {
 }
 
 #[test]
+fn a_node_that_waits_to_be_let_in_is_not_to_be_brought_back() {
+    let mut said = whole();
+    for node in 1..=3 {
+        let role = "joining".into();
+        status(&mut said, node).groups[2] =
+            GroupStatus { group: GroupId(2), role, ..GroupStatus::default() };
+    }
+    assert!(problems(&said)[0].contains("bring back the nodes or disks"), "{:?}", problems(&said));
+    silence(&mut said, 3);
+    assert!(problems(&said)[0].contains("bring node 3 back"), "{:?}", problems(&said));
+}
+
+#[test]
 fn a_lost_majority_is_told_from_an_election() {
     let mut said = whole();
     for group in &mut status(&mut said, 1).groups {
