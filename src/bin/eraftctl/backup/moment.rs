@@ -74,12 +74,15 @@ fn replicas(seen: &Seen, damaged: &[(GroupId, NodeId)]) -> Result<Vec<Replica>, 
         Trouble::new(format!("the config table is not known: {why}; see `eraftctl status`"))
     })?;
     let (mut found, mut reads) = (Vec::new(), BTreeMap::<NodeId, u32>::new());
-    let owners = table.owning_groups();
+    let (owners, needed) = (table.owning_groups(), table.needed_groups());
     for group in table.groups.keys().filter(|group| **group != GroupId::CONFIG) {
         let all = seen.said.iter().filter_map(|said| said.1.as_ref().ok());
         let all = all.flat_map(|it| &it.groups).filter(|one| one.group == *group);
+        let may_serve = |one: &GroupStatus| {
+            one.role == "leader" || (one.role == "follower" && needed.contains(group))
+        };
         // It may be lost. If it has buckets after all, no moment is named: each must be somebody's.
-        if !owners.contains(group) && all.clone().all(|one| one.role != "leader") {
+        if !owners.contains(group) && !all.clone().any(may_serve) {
             continue;
         }
         let newest = all.map(|one| one.applied.0).max();
