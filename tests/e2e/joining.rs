@@ -112,7 +112,12 @@ fn what_is_placed_on_a_node_that_is_away_is_refused_or_told() {
     assert!(refusal.contains("no majority without node 4"), "{refusal}");
     let late = said(&["--timeout", "5", "node", "drain", "3", "--wait"], 1);
     assert!(late.contains("node 4: is away") && late.contains("not done after 5 s"), "{late}");
-    let late = said(&["--timeout", "5", "group", "create", "--replicas", "4", "--wait"], 1);
+    // Nobody answers at the first addresses, so it takes a while to find an id.
+    let endpoints = format!("{},", fourth.plain()).repeat(4) + &cluster.plain(1);
+    let words = ["--timeout", "10", "group", "create", "--replicas", "4", "--wait"];
+    let late = asked_at(&cluster, &endpoints, &words);
+    assert_eq!(late.status.code(), Some(1));
+    let late = outside::text(&late);
     assert!(late.contains("`eraftctl group create 3` with --wait"), "{late}");
 }
 

@@ -18,7 +18,7 @@ const LOOK: Duration = Duration::from_secs(5);
 
 /// Asks, until the answer is yes if that is wanted, and prints.
 pub(crate) async fn run(reach: &Reach, asked: &CanStop) -> Result<Answer, Trouble> {
-    let deadline = Instant::now() + reach.timeout;
+    let deadline = reach.deadline;
     let mut told = String::new();
     loop {
         let left = deadline.saturating_duration_since(Instant::now());

@@ -194,7 +194,7 @@ pub(crate) enum Sent {
 
 /// Plans, shows or sends, and waits.
 async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answer, Trouble> {
-    let deadline = Instant::now() + reach.timeout;
+    let deadline = reach.deadline;
     let client = reach.client().await?;
     let Plan { dry_run, planned_on } = how.plan;
     let mut plans = 0;

@@ -27,7 +27,7 @@ struct Document {
 
 /// Asks, until it is done if that is wanted.
 pub(crate) async fn run(reach: &Reach, init: &Init) -> Result<Answer, Trouble> {
-    let deadline = Instant::now() + reach.timeout;
+    let deadline = reach.deadline;
     let mut told = String::new();
     loop {
         let why = match attempt(reach, init).await {

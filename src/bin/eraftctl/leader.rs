@@ -19,7 +19,7 @@ const AGAIN: Duration = Duration::from_millis(1_500);
 
 /// `leader transfer`.
 pub(crate) async fn transfer(reach: &Reach, group: GroupId, to: NodeId) -> Result<Answer, Trouble> {
-    let deadline = Instant::now() + reach.timeout;
+    let deadline = reach.deadline;
     let mut asked: Option<Instant> = None;
     let (mut nodes, mut complete) = (reach.endpoints.clone(), false);
     loop {

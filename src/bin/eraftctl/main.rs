@@ -49,7 +49,7 @@ use follow::Address;
 use reach::Reach;
 use std::process::ExitCode;
 use std::time::Duration;
-use tokio::time::timeout;
+use tokio::time::timeout_at;
 use words::{Group, Node};
 
 /// How long a command may take, unless it is told.
@@ -87,7 +87,7 @@ fn run(arguments: Arguments) -> Result<Answer, Trouble> {
     let reach = Reach::new(&arguments.global, limit(&arguments.command))?;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| Trouble::new(format!("cannot start: {error}")))?;
-    let limit = reach.timeout + GRACE;
+    let limit = reach.deadline + GRACE;
     let done = runtime.block_on(async {
         match &arguments.command {
             // These last as long as they are asked to; each of their steps has the deadline.
@@ -111,7 +111,7 @@ fn run(arguments: Arguments) -> Result<Answer, Trouble> {
             late if writes => Err(ClientError::OutcomeUnknown(late.to_string()).into()),
             late => Err(late),
         };
-        timeout(limit, one(&reach, command)).await.unwrap_or_else(late)
+        timeout_at(limit, one(&reach, command)).await.unwrap_or_else(late)
     });
     // Name look-ups may still run on a thread of their own; nobody waits for them.
     runtime.shutdown_background();

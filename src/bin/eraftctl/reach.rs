@@ -28,6 +28,8 @@ pub(crate) struct Reach {
     pub(crate) endpoints: Vec<Endpoint>,
     pub(crate) identity: Identity,
     pub(crate) timeout: Duration,
+    /// When that is over for a command as a whole, whatever it has done before it waits.
+    pub(crate) deadline: Instant,
     pub(crate) json: bool,
 }
 
@@ -67,7 +69,13 @@ impl Reach {
             (global.endpoint.iter().map(endpoint).collect(), certs)
         };
         let identity = identity(&certs)?;
-        Ok(Self { endpoints, identity, timeout, json: global.json })
+        Ok(Self {
+            endpoints,
+            identity,
+            timeout,
+            deadline: Instant::now() + timeout,
+            json: global.json,
+        })
     }
 
     /// A client of all nodes that are known, and that are a cluster.

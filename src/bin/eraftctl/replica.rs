@@ -18,7 +18,7 @@ const LOOK: Duration = Duration::from_millis(100);
 /// Asks, and prints.
 pub(crate) async fn run(reach: &Reach, wished: Wished) -> Result<Answer, Trouble> {
     let Wished { group, node, wanted, wait } = wished;
-    let deadline = Instant::now() + reach.timeout;
+    let deadline = reach.deadline;
     let command = ConfigCommand::Replica { group, node, wanted };
     let client = reach.client().await?;
     let before = newest(&client).await?;
