@@ -16,7 +16,7 @@ use super::swarm::GROUPS;
 use super::world::{Happening, Parcel, World};
 use bytes::Bytes;
 use eraft::ids::{Generation, GroupId, NodeId};
-use eraft::kv::{Command, Redirect, Reply, Words};
+use eraft::kv::{Command, Redirect, Reply, ReplyError, Words};
 use eraft::net::message::{Answer, Ask, Await, Outcome, Refusal, Unit, UnitId, Work};
 use std::collections::BTreeSet;
 
@@ -234,6 +234,10 @@ impl World {
             Outcome::Done(replies) => match &replies[0] {
                 Reply::Redirect(Redirect::Moved { to, .. }) => client.turn_to(*to, any),
                 Reply::Redirect(_) => client.turn_to(chance.pick(&GROUPS), any),
+                // Nothing of it was done: a router sends it again.
+                Reply::Error(error) if *error == ReplyError::crowded_out() => {
+                    client.turn_to(client.at, client.target);
+                }
                 reply => return self.go_on_with(at, answer.unit, reply),
             },
         }
