@@ -55,7 +55,7 @@ fn a_group_without_buckets_begins_anew_when_no_replica_is_left() {
     done(&cluster, "leave 2");
     eventually("nothing is in the way", || report(&cluster, 2)["obstacle"].is_null());
     confirm(&cluster, 2);
-    // Its state is not stored yet, and as a founder it had buckets once.
+    // Its state may not be stored yet, and as a founder it had buckets once.
     cluster.kill(SURVIVOR);
     cluster.revive(SURVIVOR);
     leads(&cluster, 2);

@@ -90,5 +90,5 @@ pub(crate) const ALWAYS: &[(u64, &str)] = &[
     (6_014_537, "the same as 6003694"),
     (6_017_182, "the same as 6003694"),
     (6_017_750, "the same as 6003694"),
-    (270_184_811, "a pop that ended scripts had crowded out of its entry was not sent again here"),
+    (270_184_811, "a worker of the simulator did not send a pop again that was crowded out"),
 ];

@@ -114,9 +114,10 @@ impl GroupActor {
         context: &mut Context<Self>,
     ) -> bool {
         if matches!(self.line, Line::Blank(own) if era.number > own.number)
-            && let Some(disk) =
-                self.core.as_ref().filter(|it| it.driver.has_log()).map(|it| it.disk)
+            && let Some(core) = &self.core
+            && core.driver.has_log()
         {
+            let disk = core.disk;
             // The group may have begun anew: then the same indexes and terms stand for other entries.
             tracing::warn!(
                 group = %self.seed.group, %era,

@@ -7,7 +7,7 @@
 //! ```
 //! The table is asked first where it can be, because it lets one replica of a group go on and no second. Asked again
 //! after a crash half way, the recovery that the table knows is carried on. A replica that has nothing yet begins its
-//! group anew in the same way, if no key is lost by that (`anew.rs`).
+//! group anew, if no key is lost by that (`anew.rs`); of two such the later one leaves the other behind.
 
 use super::anew;
 use crate::actors::config;

@@ -76,8 +76,14 @@ fn a_move_has_arrived_when_it_is_handed_off_and_another_group_serves_all_of_it()
     let mut pair = Pair::new();
     let id = pair.begin(&bucket_ranges("a"));
     pair.copy_all(id);
-    let begun = pair.a.machine.moves().outgoing().next().expect("the move").1.epoch;
-    let arrived = |pair: &Pair, epoch| pair.a.machine.moves().arrived(|_, _| epoch);
+    let outgoing = pair.a.machine.moves().outgoing().next().expect("the move").1;
+    let (begun, destination) = (outgoing.epoch, outgoing.to);
+    let arrived = |pair: &Pair, epoch| {
+        pair.a.machine.moves().arrived(|_, to| {
+            assert_eq!(to, destination);
+            epoch
+        })
+    };
     let later = Some(Epoch(begun.0 + 1));
     assert!(arrived(&pair, later).is_empty());
     hand_off(&mut pair.a, &pair.b, id);
