@@ -228,6 +228,7 @@ fn a_majority_that_was_removed_and_comes_back_serves_nobody() {
     }
     let told = outside::text(&cluster.ctl(&["status"]));
     assert!(told.contains("groups 0, 1, 2: has a single replica"), "{told}");
+    assert!(!told.contains("node 1"), "it is not missed: {told}");
     for node in LOST {
         cluster.revive(node);
     }

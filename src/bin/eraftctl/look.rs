@@ -47,6 +47,9 @@ pub(crate) async fn look(reach: &Reach, limit: Duration) -> Result<Seen, Trouble
             let named = || known.iter().find(|(_, quic)| **quic == endpoint.address);
             endpoint.node = endpoint.node.or_else(|| named().map(|(node, _)| *node));
         }
+        // The folder of `eraftd dev` names its first nodes for ever.
+        let is_removed = |node: NodeId| table.past_nodes.contains(node.0);
+        said.retain(|(endpoint, status)| status.is_ok() || !endpoint.node.is_some_and(is_removed));
         let named: BTreeSet<NodeId> = said.iter().filter_map(id).collect();
         let others = known.into_iter().filter(|(node, _)| !named.contains(node));
         let others = others
