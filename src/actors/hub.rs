@@ -204,9 +204,9 @@ impl Hub {
     }
 
     /// Brings what is new of it to the listeners: to how many, for each message.
-    pub(super) fn give(&self, bulletin: Bulletin, now: MonoMillis) -> Vec<u64> {
+    pub(super) fn give(&self, bulletin: Bulletin, era: u32, now: MonoMillis) -> Vec<u64> {
         let uptime = self.met.get().map_or(0, |met| now.since(*met));
-        self.dates.give(bulletin, uptime, |news| self.answer(&Question::Publish(news)).sum())
+        self.dates.give(bulletin, era, uptime, |news| self.answer(&Question::Publish(news)).sum())
     }
 
     /// The node has met its peers, or waits for them no longer: listeners may come.

@@ -85,7 +85,12 @@ fn lose(shared: &Shared, parcel: Option<Parcel>) {
 fn give(shared: &Shared, parcel: Parcel) -> Tally {
     match parcel {
         Parcel::Question(question) => shared.hub.answer(&question),
-        Parcel::Bulletin(bulletin) => Tally::Numbers(shared.hub.give(bulletin, shared.mono())),
+        Parcel::Bulletin(bulletin) => {
+            let routing = shared.routing();
+            let info = routing.as_ref().and_then(|it| it.table().groups.get(&bulletin.group));
+            let era = info.map_or(0, |info| info.era().number);
+            Tally::Numbers(shared.hub.give(bulletin, era, shared.mono()))
+        }
         Parcel::Unasked(news) => {
             shared.hub.publish(news);
             Tally::Numbers(Vec::new())

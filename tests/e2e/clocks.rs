@@ -9,10 +9,12 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::by_hand::{ByHand, Given};
 use crate::gate;
+use crate::newcomer::{Newcomer, wait_for_nodes};
 use crate::nodes::NODES;
 use crate::outside;
+use crate::recover::{LOST, SURVIVOR, goes_on};
 use crate::reply::Reply;
-use crate::talk::eventually;
+use crate::talk::{eventually, next, says};
 
 /// Wall clocks show what they show, and so many seconds more as the file says; other clocks are
 /// left alone.
@@ -175,4 +177,35 @@ fn a_wrong_clock_is_told_of() {
     // A node that does not answer tells of nothing either.
     cluster.wait_until_whole(Duration::from_secs(60));
     assert!(!told().contains("its clock is"));
+}
+
+#[test]
+fn a_recovered_group_is_heard_though_the_time_of_its_lost_majority_was_ahead() {
+    let folder = tempfile::tempdir().expect("a temporary folder");
+    let Some(clocks) = Clocks::ahead_by(folder.path(), 0) else { return };
+    let mut cluster = ByHand::start(gate::half(), LOST.map(|node| (node, clocks.given())).into());
+    let fourth = Newcomer::start(&cluster, 4);
+    wait_for_nodes(&cluster, 4);
+    let listen = || {
+        let mut listener = fourth.client();
+        says(&mut listener, "SUBSCRIBE c", ":1");
+        listener
+    };
+    let script = "redis.call('publish', 'c', ARGV[1]) return tonumber(redis.call('time')[1])";
+    let publish = |word| fourth.client().command(&["EVAL", script, "1", "k", word]);
+    cluster.kill(SURVIVOR);
+    clocks.set(7_200);
+    let is_ahead = || matches!(publish("early"), Reply::Integer(time) if time > seconds() + 3_600);
+    eventually("the group follows its clocks", is_ahead);
+    let mut listener = listen();
+    publish("before");
+    assert!(next(&mut listener).contains("before"));
+
+    LOST.into_iter().for_each(|node| cluster.kill(node));
+    cluster.run(SURVIVOR);
+    (0..=2).for_each(|group| goes_on(&cluster, group));
+    eventually("it serves", || !publish("soon").is_error());
+    let mut listener = listen();
+    assert!(publish("after").integer() < seconds() + 3_600, "its time is earlier than it was");
+    assert!(next(&mut listener).contains("after"));
 }

@@ -20,6 +20,8 @@ impl<S: ApplySink> Applier<S> {
         reply: Reply<Result<(), String>>,
     ) {
         self.send_away(group, Refusal::NoReplica);
+        // The next replica here may be of another era, in which these were never published.
+        drop(self.untold.take(group));
         let hosted = self.groups.remove(&group);
         if let Some(hosted) = hosted {
             self.overlay.discard(&generation_prefix(group, hosted.rows), group);

@@ -36,7 +36,7 @@ impl Untold {
         }
     }
 
-    fn take(&mut self, group: GroupId) -> Vec<Dated> {
+    pub(super) fn take(&mut self, group: GroupId) -> Vec<Dated> {
         let of_group = self.messages.iter().filter(|(it, _)| *it == group);
         let taken = Vec::from_iter(of_group.map(|(_, message)| message.clone()));
         self.messages.retain(|(it, _)| *it != group);

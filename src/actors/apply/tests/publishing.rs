@@ -1,11 +1,13 @@
 //! Who tells what entries publish.
 
 use super::{Bench, ONE, entry, set};
+use crate::actors::apply::ApplyCommand;
 use crate::actors::group::event::{ApplyItem, ReplyTo, Route};
 use crate::ids::Term;
 use crate::kv::{Command, EntryBuilder, News, Reply, SAID_LEVEL};
 use crate::net::message::{Outcome, UnitId};
 use crate::raft::Entry;
+use crate::rows::RowGeneration;
 use crate::time::UnixMillis;
 use std::collections::BTreeMap;
 
@@ -58,4 +60,15 @@ fn a_new_leader_tells_the_newest_that_it_has_applied_before() {
     assert_eq!(told(&bench), []);
     bench.work(ONE, vec![ApplyItem::LeadBegan(Term(4))]);
     assert_eq!(told(&bench), [(8, true)]);
+}
+
+#[test]
+fn what_a_replica_has_kept_is_not_told_by_the_next_one() {
+    let mut bench = bench();
+    bench.work(ONE, vec![publishes(1, 1)]);
+    let (newest_rows, reply) = (RowGeneration(0), Box::new(drop));
+    bench.turn(vec![ApplyCommand::Reset { group: ONE, newest_rows, reply }]);
+    bench.open(ONE).unwrap();
+    bench.work(ONE, vec![ApplyItem::LeadBegan(Term(1)), publishes(1, 1)]);
+    assert_eq!(told(&bench), [(1, false)]);
 }
