@@ -105,14 +105,9 @@ impl Stewards {
             for number in moves.unwanted(table.stamp(), |bucket| table.owners.get(bucket).desired) {
                 take(MoveRecord::Cancel { id: MoveId { source, number } });
             }
-            let is_recovered = board.era().number > 0;
-            let elsewhere = |bucket, to| {
-                let actual = table.owners.get(bucket).actual?;
-                // A destination that still has the bucket says so by itself.
-                (actual.group != source && (is_recovered || actual.group != to))
-                    .then_some(actual.epoch)
-            };
-            for number in moves.arrived(elsewhere) {
+            let elsewhere =
+                |bucket| table.owners.get(bucket).actual.filter(|it| it.group != source);
+            for number in moves.arrived(board.era().number > 0, elsewhere) {
                 take(MoveRecord::Forget { id: MoveId { source, number } });
             }
         }

@@ -9,7 +9,7 @@ use crate::kv::migration::{
     IncomingPhase, Item, MoveId, MoveRecord, MoveRefusal, MoveReply, Progress,
 };
 use crate::kv::{Redirect, Reply};
-use crate::shard::{TableStamp, bucket_of};
+use crate::shard::{Actual, TableStamp, bucket_of};
 
 #[test]
 fn a_look_at_a_move_that_stands_still_carries_nothing() {
@@ -76,19 +76,19 @@ fn a_move_has_arrived_when_it_is_handed_off_and_another_group_serves_all_of_it()
     let mut pair = Pair::new();
     let id = pair.begin(&bucket_ranges("a"));
     pair.copy_all(id);
-    let outgoing = pair.a.machine.moves().outgoing().next().expect("the move").1;
-    let (begun, destination) = (outgoing.epoch, outgoing.to);
-    let arrived = |pair: &Pair, epoch| {
-        pair.a.machine.moves().arrived(|_, to| {
-            assert_eq!(to, destination);
-            epoch
-        })
+    let begun = pair.a.machine.moves().outgoing().next().expect("the move").1.epoch;
+    let arrived = |pair: &Pair, is_recovered, owner: Option<(GroupId, Epoch)>| {
+        let owner = owner.map(|(group, epoch)| Actual { group, epoch });
+        pair.a.machine.moves().arrived(is_recovered, |_| owner) == [id.number]
     };
-    let later = Some(Epoch(begun.0 + 1));
-    assert!(arrived(&pair, later).is_empty());
+    let (later, third) = (Epoch(begun.0 + 1), GroupId(B.0 + 1));
+    assert!(!arrived(&pair, true, Some((B, later))));
     hand_off(&mut pair.a, &pair.b, id);
-    assert!(arrived(&pair, None).is_empty() && arrived(&pair, Some(begun)).is_empty());
-    assert_eq!(arrived(&pair, later), [id.number]);
+    assert!(!arrived(&pair, true, None) && !arrived(&pair, true, Some((B, begun))));
+    assert!(arrived(&pair, true, Some((B, later))));
+    assert!(!arrived(&pair, false, Some((B, later))), "the destination will tell");
+    assert!(arrived(&pair, false, Some((third, later))));
+    assert!(!arrived(&pair, false, Some((third, begun))), "the table names an earlier owner");
 }
 
 #[test]
