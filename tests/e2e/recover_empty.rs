@@ -8,6 +8,7 @@ use eraft::raft::{Entry, EntryKind, HardState};
 use eraft::store::disk::RealDisk;
 use eraft::store::home::Home;
 use eraft::store::wal::{Log, LogIdentity, LogOptions, LogWrite};
+use serde_json::Value;
 
 use crate::cluster::Cluster;
 use crate::gate;
@@ -30,11 +31,6 @@ fn a_group_without_buckets_begins_anew_when_no_replica_is_left() {
     assert!(!cluster.client(1).command(&["FUNCTION", "LOAD", library]).is_error());
     done(&cluster, "replica add 2 4 --wait");
     (1..=NODES).for_each(|node| done(&cluster, &format!("replica remove 2 {node} --wait")));
-    let is_in_the_way = |nodes: &Nodes, words: &str| {
-        eventually(words, || outside::text(&recover(nodes, 2, &[])).contains(words));
-        let token = report(nodes, 2)["token"].as_str().expect("a token").to_owned();
-        assert_eq!(recover(nodes, 2, &["--confirm", &token]).status.code(), Some(2));
-    };
 
     fourth.kill();
     done(&cluster, "replica add 2 3");
@@ -78,6 +74,54 @@ fn a_group_without_buckets_begins_anew_when_no_replica_is_left() {
     }
     ["kept", "after"].into_iter().for_each(|name| read(&cluster, 1, name, true));
     eventually("all is well", || cluster.ctl(&["status", "--check"]).status.success());
+}
+
+#[test]
+fn a_lost_group_that_has_buckets_unknown_to_the_table_does_not_begin_anew() {
+    let mut cluster = Cluster::start_wide(gate::little(), 5, 1);
+    let place = |group, node| {
+        done(&cluster, &format!("replica add {group} {node} --wait"));
+        let is_there = |other: &u16| cluster.status().group(group).role_on(*other).is_some();
+        for other in (1..=5).filter(|other| *other != node).filter(is_there) {
+            done(&cluster, &format!("replica remove {group} {other} --wait"));
+        }
+    };
+    place(0, 5);
+    place(1, 1);
+    done(&cluster, "group create 2 --replicas 4 --wait");
+    let mut client = cluster.client(2);
+    let slot = client.line("CLUSTER KEYSLOT a").integer();
+    write(&cluster, 2, "{a}moved");
+    // The move waits for its source, and the config group does not hear of its end.
+    cluster.kill(1);
+    done(&cluster, &format!("move {slot} 2"));
+    let table: Value =
+        serde_json::from_slice(&cluster.ctl(&["--json", "query"]).stdout).expect("a document");
+    let version = format!("version=v{}", table["config"]);
+    eventually("node 4 has that table", || cluster.log_of(4).contains(&version));
+    cluster.kill(5);
+    cluster.revive(1);
+    let mut there = cluster.cluster_client(4);
+    eventually("the keys have come", || !there.line("GET {a}moved:0").is_error());
+    cluster.kill(4);
+    cluster.revive(5);
+    done(&cluster, "cancel --to 2");
+    done(&cluster, "replica add 2 3");
+    is_in_the_way(&cluster, "other groups do not serve all buckets");
+    let backup = cluster.folder.join("backup").display().to_string();
+    let refused = outside::text(&cluster.ctl(&["backup", &backup]));
+    assert!(refused.contains("if it stays so, see `eraftctl status`"), "{refused}");
+    assert!(client.line("DBSIZE").is_error());
+    // Nothing was given up.
+    cluster.revive(4);
+    eventually("the keys are back", || client.line("DBSIZE") == Reply::Integer(KEYS as i64));
+}
+
+/// Group 2 is not recovered, and these words say why.
+fn is_in_the_way(nodes: &Nodes, words: &str) {
+    eventually(words, || outside::text(&recover(nodes, 2, &[])).contains(words));
+    let token = report(nodes, 2)["token"].as_str().expect("a token").to_owned();
+    assert_eq!(recover(nodes, 2, &["--confirm", &token]).status.code(), Some(2));
 }
 
 #[test]

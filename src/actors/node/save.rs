@@ -66,7 +66,8 @@ async fn moment(
     }
     if !BucketRange::have_each_once(buckets) {
         return Err(
-            "buckets are on their way between groups: try again when `eraftctl moves` shows none"
+            "buckets are on their way between groups: try again when `eraftctl moves` shows none; if it stays so, \
+             see `eraftctl status`"
                 .into(),
         );
     }
