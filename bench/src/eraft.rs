@@ -67,7 +67,16 @@ impl Programs {
 fn built() -> Result<PathBuf> {
     if let Some(cargo) = std::env::var_os("CARGO") {
         let manifest = Path::new(env!("CARGO_MANIFEST_DIR")).join("../Cargo.toml");
-        let status = std::process::Command::new(cargo)
+        let mut build = std::process::Command::new(cargo);
+        // `cargo run` describes this package in them, and ring's build script is run again when they change
+        // (`rerun-if-env-changed`): with them this cargo and that of the user would each compile eraft anew.
+        let is_ours =
+            |name: &str| name.starts_with("CARGO_PKG_") || name.starts_with("CARGO_MANIFEST_");
+        for (name, _) in std::env::vars_os().filter(|(name, _)| name.to_str().is_some_and(is_ours))
+        {
+            build.env_remove(name);
+        }
+        let status = build
             .args(["build", "--release", "-p", "eraft", "--bins", "--manifest-path"])
             .arg(manifest)
             .status()?;
