@@ -33,6 +33,7 @@ use super::proposals::Proposals;
 use super::reads::Reads;
 use super::receivers::Receivers;
 use super::tidying::Tidying;
+use super::window::Window;
 use crate::controls::{Control, active};
 use crate::ids::{Generation, GroupId, Incarnation, Index, NodeId, ReadyNumber, Term};
 use crate::limits;
@@ -69,6 +70,7 @@ pub struct Driver {
     /// Units that wait to be put into an entry.
     queued: VecDeque<(ReplyTo, Unit)>,
     proposals: Proposals,
+    window: Window,
     reads: Reads,
     /// Readys whose writes are not yet synced: what to send when they are.
     unsynced: VecDeque<Unsynced>,
@@ -178,6 +180,7 @@ impl Driver {
             tidying: Tidying::new(applied.has_litter),
             inherited: Index(0),
             stamped_at: None,
+            window: Window::default(),
             due_entry: None,
             questions: Vec::new(),
             ahead: 0,

@@ -31,3 +31,4 @@ mod snapshots;
 #[cfg(test)]
 mod tests;
 mod tidying;
+mod window;

@@ -55,6 +55,7 @@ impl Driver {
             }
         }
         self.hand_over(&mut ready.committed, out);
+        self.window.committed(self.handed_over, now);
         for state in ready.read_states.drain(..) {
             self.confirmed(state, out);
         }

@@ -15,13 +15,6 @@ use crate::raft::{ProposeError, Role};
 use crate::time::{MonoMillis, UnixMillis};
 use std::collections::VecDeque;
 
-/// While so many entries of this leader are not committed yet, further units wait to be put into one
-/// entry together, until there are enough for a full one or one is urgent (RFC 896, Nagle, with entries for
-/// segments).
-/// That wait is what makes batches; there are no timers.
-const ENTRIES_IN_FLIGHT: usize = 2;
-/// So many units are worth an entry however many are in flight.
-const FULL_ENTRY_UNITS: usize = 64;
 /// What an entry takes besides its commands, bytes: more than its header.
 const ENTRY_SLACK_BYTES: usize = 1024;
 
@@ -147,8 +140,7 @@ impl Driver {
             return;
         }
         let is_urgent = |(_, unit): &(ReplyTo, Unit)| unit.work.is_urgent();
-        if self.proposals.entries() >= ENTRIES_IN_FLIGHT
-            && self.queued.len() < FULL_ENTRY_UNITS
+        if self.window.gathers(self.queued.len(), self.proposals.entries(), now.mono)
             && !self.queued.iter().any(is_urgent)
         {
             return;
@@ -193,6 +185,7 @@ impl Driver {
             match self.raft.propose(payload) {
                 Ok((index, term)) => {
                     self.proposals.push(index, term, routes);
+                    self.window.proposed(index, now.mono);
                     self.stamped_at = Some(now.mono);
                     self.tidying.went_along(now.mono);
                 }
