@@ -8,10 +8,10 @@ use eraft::raft::{Entry, EntryKind, HardState};
 use eraft::store::disk::RealDisk;
 use eraft::store::home::Home;
 use eraft::store::wal::{Log, LogIdentity, LogOptions, LogWrite};
-use serde_json::Value;
 
 use crate::cluster::Cluster;
 use crate::gate;
+use crate::moves;
 use crate::newcomer::{Newcomer, ran, wait_for_nodes};
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
@@ -95,9 +95,7 @@ fn a_lost_group_that_has_buckets_unknown_to_the_table_does_not_begin_anew() {
     // The move waits for its source, and the config group does not hear of its end.
     cluster.kill(1);
     done(&cluster, &format!("move {slot} 2"));
-    let table: Value =
-        serde_json::from_slice(&cluster.ctl(&["--json", "query"]).stdout).expect("a document");
-    let version = format!("version=v{}", table["config"]);
+    let version = format!("version=v{}", moves::ctl(&cluster, &["query"])["config"]);
     eventually("node 4 has that table", || cluster.log_of(4).contains(&version));
     cluster.kill(5);
     cluster.revive(1);

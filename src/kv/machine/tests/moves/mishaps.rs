@@ -79,16 +79,17 @@ fn a_move_has_arrived_when_it_is_handed_off_and_another_group_serves_all_of_it()
     let begun = pair.a.machine.moves().outgoing().next().expect("the move").1.epoch;
     let arrived = |pair: &Pair, is_recovered, owner: Option<(GroupId, Epoch)>| {
         let owner = owner.map(|(group, epoch)| Actual { group, epoch });
-        pair.a.machine.moves().arrived(is_recovered, |_| owner) == [id.number]
+        pair.a.machine.moves().arrived(is_recovered, |_| owner)
     };
     let (later, third) = (Epoch(begun.0 + 1), GroupId(B.0 + 1));
-    assert!(!arrived(&pair, true, Some((B, later))));
+    assert!(arrived(&pair, true, Some((B, later))).is_empty());
     hand_off(&mut pair.a, &pair.b, id);
-    assert!(!arrived(&pair, true, None) && !arrived(&pair, true, Some((B, begun))));
-    assert!(arrived(&pair, true, Some((B, later))));
-    assert!(!arrived(&pair, false, Some((B, later))), "the destination will tell");
-    assert!(arrived(&pair, false, Some((third, later))));
-    assert!(!arrived(&pair, false, Some((third, begun))), "the table names an earlier owner");
+    assert!(arrived(&pair, true, None).is_empty());
+    assert!(arrived(&pair, true, Some((B, begun))).is_empty());
+    assert_eq!(arrived(&pair, true, Some((B, later))), [id.number]);
+    assert!(arrived(&pair, false, Some((B, later))).is_empty(), "the destination will tell");
+    assert_eq!(arrived(&pair, false, Some((third, later))), [id.number]);
+    assert!(arrived(&pair, false, Some((third, begun))).is_empty(), "an earlier owner");
 }
 
 #[test]
