@@ -4,6 +4,15 @@
 use std::fs;
 use std::time::Duration;
 
+use eraft::ids::{Bucket, Generation, GroupId, Index, NodeId, ReadyNumber};
+use eraft::kv::EntryBuilder;
+use eraft::kv::migration::{MoveId, MoveRecord, Progress, Ranges};
+use eraft::raft::{Entry, EntryKind, HardState};
+use eraft::shard::{RECOVERED_LEVEL, TableStamp};
+use eraft::store::disk::RealDisk;
+use eraft::store::home::Home;
+use eraft::store::wal::{Log, LogIdentity, LogOptions, LogWrite, Recovered};
+use eraft::time::UnixMillis;
 use serde_json::Value;
 
 use crate::cluster::Cluster;
@@ -13,7 +22,7 @@ use crate::newcomer::{ran, wait_for_table};
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::reply::Reply;
-use crate::resp::Client;
+use crate::resp::{self, Client};
 use crate::talk::{eventually, until};
 
 /// The one that goes on.
@@ -167,6 +176,50 @@ fn a_move_begins_anew_when_its_source_was_recovered() {
 }
 
 #[test]
+fn buckets_that_were_handed_off_come_again_to_a_destination_that_has_lost_them() {
+    let mut cluster = Cluster::start_wide(gate::little(), 5, 1);
+    let slot = resp::slot("a");
+    done(&cluster, "group create 2 --replicas 3,4,5 --wait");
+    done(&cluster, "group create 3 --replicas 3,4,5 --wait");
+    done(&cluster, &format!("move {slot} 2 --wait"));
+    write(&cluster, 1, "{a}kept");
+    cluster.wait_for_status("node 3 has it all", Duration::from_secs(30), |status| {
+        status.group(2).replicas.iter().all(|it| it.applied == status.group(2).commit())
+    });
+    cluster.kill(SURVIVOR);
+    done(&cluster, &format!("move {slot} 3 --wait"));
+    [4, 5].into_iter().for_each(|node| cluster.kill(node));
+    get_hand_off(&cluster, GroupId(2), Bucket(slot), GroupId(3));
+    cluster.revive(SURVIVOR);
+    goes_on(&cluster, 2);
+    goes_on(&cluster, 3);
+    let mut client = cluster.client(1);
+    eventually("the keys are served", || client.line("DBSIZE") == Reply::Integer(KEYS as i64));
+    read(&cluster, 1, "{a}kept", true);
+    done(&cluster, &format!("move {slot} 1 --wait"));
+}
+
+/// As if the survivor had stopped right behind the hand-off of its group's first move, which no test can time.
+fn get_hand_off(nodes: &Nodes, source: GroupId, bucket: Bucket, to: GroupId) {
+    let ranges = Ranges::of([bucket]).expect("a bucket");
+    let destination = Progress::Changes { through: Index(0), within: None };
+    let steps = [
+        MoveRecord::BeginMove { ranges, to, table: TableStamp::of(1) },
+        MoveRecord::Handoff { id: MoveId { source, number: 1 }, destination },
+    ];
+    add_to_log(nodes, SURVIVOR, source, |found| {
+        let log = &found.groups[&source];
+        let entry = |(step, after)| {
+            let mut payload = EntryBuilder::new(UnixMillis(0)).of_level(RECOVERED_LEVEL);
+            payload.push_move(step);
+            let (index, term) = (Index(log.last.0 + after), log.hard_state.term);
+            Entry { index, term, kind: EntryKind::Normal, data: payload.finish() }
+        };
+        (steps.iter().zip(1..).map(entry).collect(), None)
+    });
+}
+
+#[test]
 fn the_config_group_goes_on_from_the_newest_table_before_it_takes_any_change() {
     let mut cluster = Cluster::start_wide(gate::little(), 4, 4);
     ran(&cluster, &["--timeout", "60", "replica", "remove", "0", "4", "--wait"]);
@@ -290,6 +343,26 @@ fn read_in_time(nodes: &Nodes, through: u16, name: &str) {
 
 pub(crate) fn home(nodes: &Nodes, node: u16) -> std::path::PathBuf {
     nodes.folder.join(format!("node-{node}"))
+}
+
+/// Writes into the log of a node that is stopped.
+pub(crate) fn add_to_log(
+    nodes: &Nodes,
+    node: u16,
+    group: GroupId,
+    what: impl FnOnce(&Recovered) -> (Vec<Entry>, Option<HardState>),
+) {
+    let (dir, node) = (home(nodes, node).join("data"), NodeId(node.into()));
+    let home = Home::open(&dir, node).expect("its directory");
+    let (cluster, incarnation) = (home.cluster().expect("it has one"), home.identity().incarnation);
+    let identity = LogIdentity { cluster, node, incarnation };
+    let (mut log, found) = Log::open(RealDisk, &home.log_dir(), identity, LogOptions::default())
+        .expect("its log opens");
+    let ((entries, hard_state), generation) = (what(&found), Generation(1));
+    let number = ReadyNumber(1);
+    let write =
+        LogWrite { group, generation, number, entries, hard_state, op: None, must_sync: true };
+    log.write(&[write]).and_then(|_| log.close()).expect("it is written");
 }
 
 fn aside(nodes: &Nodes, node: u16) -> std::path::PathBuf {

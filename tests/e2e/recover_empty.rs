@@ -3,11 +3,8 @@
 use std::time::Duration;
 
 use bytes::Bytes;
-use eraft::ids::{Generation, GroupId, Index, NodeId, ReadyNumber, Term};
+use eraft::ids::{GroupId, Index, Term};
 use eraft::raft::{Entry, EntryKind, HardState};
-use eraft::store::disk::RealDisk;
-use eraft::store::home::Home;
-use eraft::store::wal::{Log, LogIdentity, LogOptions, LogWrite};
 
 use crate::cluster::Cluster;
 use crate::gate;
@@ -16,7 +13,7 @@ use crate::newcomer::{Newcomer, ran, wait_for_nodes};
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::recover::{
-    KEYS, SURVIVOR, confirm, done, goes_on, home, leads, read, recover, report, write,
+    KEYS, SURVIVOR, add_to_log, confirm, done, goes_on, leads, read, recover, report, write,
 };
 use crate::reply::Reply;
 use crate::talk::eventually;
@@ -146,23 +143,9 @@ fn entries_of_a_lost_group_do_not_come_into_the_one_that_begins_anew() {
 
 /// What a node that is stopped has in its log if the leader was lost at that moment.
 fn get_entries_but_no_snapshot(nodes: &Nodes, node: u16, group: GroupId) {
-    let (dir, node) = (home(nodes, node).join("data"), NodeId(node.into()));
-    let home = Home::open(&dir, node).expect("its directory");
-    let (cluster, incarnation) = (home.cluster().expect("it has one"), home.identity().incarnation);
-    let identity = LogIdentity { cluster, node, incarnation };
-    let (mut log, _) = Log::open(RealDisk, &home.log_dir(), identity, LogOptions::default())
-        .expect("its log opens");
     let (term, commit) = (Term(2), Index(50));
     let entry =
         |index| Entry { index: Index(index), term, kind: EntryKind::Normal, data: Bytes::new() };
-    let write = LogWrite {
-        group,
-        generation: Generation(1),
-        number: ReadyNumber(1),
-        entries: (1..=commit.0).map(entry).collect(),
-        hard_state: Some(HardState { term, vote: None, commit }),
-        op: None,
-        must_sync: true,
-    };
-    log.write(&[write]).and_then(|_| log.close()).expect("it is written");
+    let hard_state = HardState { term, vote: None, commit };
+    add_to_log(nodes, node, group, |_| ((1..=commit.0).map(entry).collect(), Some(hard_state)));
 }

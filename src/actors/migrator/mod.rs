@@ -10,12 +10,14 @@
 //! | `actor` | [`ShardMigrator`]: the actor around the driver of one group |
 //! | `ask` | a question of the driver as units for the source |
 //! | `departures` | what the log is told of moves at the group that gives |
+//! | `orphans` | moves that a source has to end by itself |
 //! | `reports` | how far moves are, for whoever asks this node |
 //! | `stewards` | which migrators run, and what is reported |
 
 mod actor;
 mod ask;
 mod departures;
+mod orphans;
 mod reports;
 mod stewards;
 

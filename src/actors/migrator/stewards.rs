@@ -2,12 +2,13 @@
 
 use super::actor::{MigratorSeed, ShardMigrator, Wake, takes};
 use super::ask::steps;
+use super::orphans;
 use crate::actors::board::Board;
 use crate::actors::config;
 use crate::actors::router::{Mode, Router};
 use crate::actors::shared::Shared;
 use crate::ids::GroupId;
-use crate::kv::migration::{MoveId, MoveRecord};
+use crate::kv::migration::{MoveId, MoveRecord, Orphan};
 use crate::shard::{Author, ConfigCommand, ConfigReply, ConfigRequest, OwnerClaim, Table};
 use actix::prelude::*;
 use std::cell::Cell;
@@ -15,9 +16,12 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::sync::Arc;
 use std::sync::atomic::Ordering::Relaxed;
+use std::time::Duration;
 
 /// Ranges of one report; the rest is told with the next.
 const CLAIMS_MAX: usize = 4_096;
+/// After so long it is seen whether orphans have ended. Their groups can sleep in between.
+const ORPHANS_AGAIN: Duration = Duration::from_secs(5);
 
 /// See the module's first lines. Looks at everything when something has changed, and at nothing else.
 pub(crate) struct Stewards {
@@ -25,16 +29,18 @@ pub(crate) struct Stewards {
     router: Router,
     /// With the board of the replica that each was started for.
     running: BTreeMap<GroupId, (Arc<Board>, Addr<ShardMigrator>)>,
-    seen: Option<(u64, u64, u64)>,
+    seen: Rc<Cell<Option<(u64, u64, u64)>>>,
     /// A report is on its way.
     reporting: Rc<Cell<bool>>,
+    /// Orphans are being ended.
+    ending: Rc<Cell<bool>>,
 }
 
 impl Stewards {
     /// Of a node on which nothing moves yet.
     pub(crate) fn new(shared: Arc<Shared>, router: Router) -> Self {
-        let running = BTreeMap::new();
-        Self { shared, router, running, seen: None, reporting: Rc::default() }
+        let (running, seen, reporting, ending) = Default::default();
+        Self { shared, router, running, seen, reporting, ending }
     }
 
     /// Wakes who is needed, and tells the config group what it does not know.
@@ -46,7 +52,7 @@ impl Stewards {
             shared.life.lead_changes.load(Relaxed),
             shared.moving.holdings_changes.load(Relaxed),
         );
-        if self.seen == Some(now) {
+        if self.seen.get() == Some(now) {
             return;
         }
         let Some(routing) = shared.routing() else { return };
@@ -57,13 +63,14 @@ impl Stewards {
             .retain(|group, (own, _)| boards.get(group).is_some_and(|it| Arc::ptr_eq(it, own)));
         let led =
             boards.iter().filter(|(group, board)| **group != GroupId::CONFIG && board.leads());
-        let mut claims = Vec::new();
+        let (mut claims, mut orphans) = (Vec::new(), Vec::new());
         for (group, board) in led {
             let comes = board.holdings().moves.incoming().next().is_some();
             if comes || takes(*group, table) {
                 self.wake(*group, board);
             }
             claims.extend(board.holdings().claims(*group, table));
+            orphans.extend(orphans::of(*group, board, table));
         }
         // Also of moves that are over, by a leader that did not see them: others send clients here already.
         for claim in &claims {
@@ -72,9 +79,12 @@ impl Stewards {
             }
         }
         self.give_up(&boards, table);
+        if !orphans.is_empty() && !self.ending.replace(true) {
+            self.end(orphans);
+        }
         claims.truncate(CLAIMS_MAX);
         if claims.is_empty() {
-            self.seen = Some(now);
+            self.seen.set(Some(now));
         } else if !self.reporting.replace(true) {
             self.report(claims);
         }
@@ -91,26 +101,28 @@ impl Stewards {
     }
 
     /// Ends moves that the table does not want any more and whose destination may never have heard of them.
-    /// After a hand-off that is refused. And those whose end a recovery has lost.
+    /// After a hand-off that is refused.
     fn give_up(&self, boards: &BTreeMap<GroupId, Arc<Board>>, table: &Table) {
         for (&source, board) in boards.iter().filter(|(_, board)| board.leads()) {
-            let take = |step| {
-                let router = self.router.clone();
-                actix_rt::spawn(async move {
-                    // Lost: at the next change of anything.
-                    steps(&router, source, vec![step], Mode::Here).await;
-                });
-            };
             let moves = &board.holdings().moves;
             for number in moves.unwanted(table.stamp(), |bucket| table.owners.get(bucket).desired) {
-                take(MoveRecord::Cancel { id: MoveId { source, number } });
-            }
-            let elsewhere =
-                |bucket| table.owners.get(bucket).actual.filter(|it| it.group != source);
-            for number in moves.arrived(board.era().number > 0, elsewhere) {
-                take(MoveRecord::Forget { id: MoveId { source, number } });
+                let (router, id) = (self.router.clone(), MoveId { source, number });
+                actix_rt::spawn(async move {
+                    // Lost: at the next change of anything.
+                    steps(&router, source, vec![MoveRecord::Cancel { id }], Mode::Here).await;
+                });
             }
         }
+    }
+
+    fn end(&self, orphans: Vec<Orphan>) {
+        let (router, seen, ending) = (self.router.clone(), self.seen.clone(), self.ending.clone());
+        actix_rt::spawn(async move {
+            orphans::end(&router, orphans).await;
+            tokio::time::sleep(ORPHANS_AGAIN).await;
+            seen.set(None);
+            ending.set(false);
+        });
     }
 
     fn report(&self, claims: Vec<OwnerClaim>) {

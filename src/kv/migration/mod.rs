@@ -10,6 +10,7 @@
 //! | `record` | what an entry says about a move, and what it answers |
 //! | `ask` | what the destination asks the source's leader, and what that answers |
 //! | `state` | what a group remembers of its moves |
+//! | `orphan` | how a move ends whose destination asks no more |
 //! | `drive` | the driver: who asks and proposes what, and when |
 
 mod ask;
@@ -17,6 +18,7 @@ pub mod drive;
 mod id;
 mod item;
 mod look;
+mod orphan;
 mod progress;
 mod record;
 mod state;
@@ -25,6 +27,7 @@ pub use ask::{MoveAnswer, MoveAsk};
 pub use id::{MoveId, Ranges, RangesError};
 pub use item::{Item, MovedReply, MovedSession, Page};
 pub use look::{MoveLook, MoveSight};
+pub use orphan::Orphan;
 pub use progress::{Handoff, Mark, PartPlace, Place, Progress};
 pub use record::{MoveRecord, MoveRefusal, MoveReply};
 pub use state::{Incoming, IncomingPhase, LiveMarks, Moves, Outgoing, OutgoingPhase};

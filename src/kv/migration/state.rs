@@ -4,7 +4,7 @@
 use super::id::{MoveId, Ranges};
 use super::progress::{Handoff, Progress};
 use crate::ids::{Bucket, Epoch, GroupId, Index};
-use crate::shard::{Actual, TableStamp};
+use crate::shard::TableStamp;
 use crate::time::UnixMillis;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -161,26 +161,6 @@ impl Moves {
             outgoing.phase == OutgoingPhase::Moving
                 && outgoing.table < table
                 && outgoing.ranges.buckets().any(|bucket| desired(bucket) != Some(outgoing.to))
-        };
-        self.outgoing().filter(|(_, outgoing)| is_one(outgoing)).map(|(number, _)| number).collect()
-    }
-
-    /// Moves that were handed off, all of whose buckets others have served since, and whose destinations may ask no
-    /// more: this group may have lost in a recovery that it forgot them, or a destination may have begun anew.
-    /// `elsewhere`: the owner of a bucket, if that is another group.
-    #[must_use]
-    pub fn arrived(
-        &self,
-        is_recovered: bool,
-        elsewhere: impl Fn(Bucket) -> Option<Actual>,
-    ) -> Vec<u64> {
-        let is_one = |outgoing: &Outgoing| {
-            // A destination that still has the bucket says so by itself.
-            let is_silent = |it: &Actual| is_recovered || it.group != outgoing.to;
-            let has_arrived = |bucket| {
-                elsewhere(bucket).filter(is_silent).is_some_and(|it| it.epoch > outgoing.epoch)
-            };
-            outgoing.phase != OutgoingPhase::Moving && outgoing.ranges.buckets().all(has_arrived)
         };
         self.outgoing().filter(|(_, outgoing)| is_one(outgoing)).map(|(number, _)| number).collect()
     }

@@ -3,13 +3,15 @@
 use super::{
     A, B, Pair, begin, bucket_ranges, chunk, finish, hand_off, moved, page, progress, refusal,
 };
-use crate::ids::{Epoch, GroupId, Index};
+use crate::ids::{Bucket, Epoch, GroupId, Index};
 use crate::kv::machine::tests::{b, get, set};
 use crate::kv::migration::{
-    IncomingPhase, Item, MoveId, MoveRecord, MoveRefusal, MoveReply, Progress,
+    IncomingPhase, Item, MoveId, MoveRecord, MoveRefusal, MoveReply, Orphan, Progress, Ranges,
 };
 use crate::kv::{Redirect, Reply};
-use crate::shard::{Actual, TableStamp, bucket_of};
+use crate::shard::{Actual, BucketRange, Owner, TableStamp, bucket_of};
+
+const THIRD: GroupId = GroupId(B.0 + 1);
 
 #[test]
 fn a_look_at_a_move_that_stands_still_carries_nothing() {
@@ -71,25 +73,62 @@ fn a_recovery_ends_all_moves_that_are_not_handed_off_and_gives_no_number_twice()
     pair.finish(anew);
 }
 
+/// The orphans of the source, if that group was recovered and the table has these owners.
+fn orphans(pair: &Pair, recovered: GroupId, owner: impl Fn(Bucket) -> Owner) -> Vec<Orphan> {
+    Orphan::all(A, pair.a.machine.moves(), |it| it == recovered, owner)
+}
+
+fn settled(group: GroupId, epoch: Epoch) -> Owner {
+    Owner { desired: Some(group), actual: Some(Actual { group, epoch }) }
+}
+
 #[test]
-fn a_move_has_arrived_when_it_is_handed_off_and_another_group_serves_all_of_it() {
+fn a_move_is_an_orphan_when_it_is_handed_off_and_others_have_served_all_of_it() {
     let mut pair = Pair::new();
     let id = pair.begin(&bucket_ranges("a"));
     pair.copy_all(id);
     let begun = pair.a.machine.moves().outgoing().next().expect("the move").1.epoch;
-    let arrived = |pair: &Pair, is_recovered, owner: Option<(GroupId, Epoch)>| {
-        let owner = owner.map(|(group, epoch)| Actual { group, epoch });
-        pair.a.machine.moves().arrived(is_recovered, |_| owner)
+    let asked = |pair: &Pair, recovered, group, epoch| {
+        let all = orphans(pair, recovered, |_| settled(group, epoch));
+        Vec::from_iter(all.iter().map(Orphan::whom_to_ask))
     };
-    let (later, third) = (Epoch(begun.0 + 1), GroupId(B.0 + 1));
-    assert!(arrived(&pair, true, Some((B, later))).is_empty());
+    let later = Epoch(begun.0 + 1);
+    assert_eq!(asked(&pair, A, B, later), []);
     hand_off(&mut pair.a, &pair.b, id);
-    assert!(arrived(&pair, true, None).is_empty());
-    assert!(arrived(&pair, true, Some((B, begun))).is_empty());
-    assert_eq!(arrived(&pair, true, Some((B, later))), [id.number]);
-    assert!(arrived(&pair, false, Some((B, later))).is_empty(), "the destination will tell");
-    assert_eq!(arrived(&pair, false, Some((third, later))), [id.number]);
-    assert!(arrived(&pair, false, Some((third, begun))).is_empty(), "an earlier owner");
+    assert_eq!(asked(&pair, A, A, later), []);
+    assert_eq!(asked(&pair, A, B, begun), []);
+    assert_eq!(asked(&pair, A, B, later), [Some(B)]);
+    assert_eq!(asked(&pair, B, B, later), [Some(B)]);
+    assert_eq!(asked(&pair, THIRD, B, later), [], "the destination will tell");
+    assert_eq!(asked(&pair, THIRD, THIRD, later), [None]);
+    assert_eq!(asked(&pair, THIRD, THIRD, begun), [], "an earlier owner");
+}
+
+#[test]
+fn an_orphan_is_forgotten_only_when_its_destination_serves_it() {
+    let mut pair = Pair::new();
+    pair.a.run(set("a", "kept"));
+    let ranges = Ranges::of([bucket_of(b"b"), bucket_of(b"a")]).expect("two buckets");
+    let id = pair.begin(&ranges);
+    pair.copy_all(id);
+    hand_off(&mut pair.a, &pair.b, id);
+    let (there, gone_on) = (settled(B, Epoch(7)), settled(THIRD, Epoch(8)));
+    let step = |owner_of_b, served: &[BucketRange]| {
+        let owner = |bucket| if bucket == bucket_of(b"b") { owner_of_b } else { there };
+        orphans(&pair, B, owner)[0].step(served)
+    };
+    let forget = Some((A, MoveRecord::Forget { id }));
+    assert_eq!(step(there, ranges.as_slice()), forget);
+    assert_eq!(step(gone_on, bucket_ranges("a").as_slice()), forget);
+    assert_eq!(step(gone_on, &[]), None, "one bucket would have two owners");
+    assert_eq!(step(Owner { desired: Some(THIRD), ..there }, &[]), None, "or might");
+    let Some((B, pull)) = step(there, &[]) else { panic!("the destination is not told") };
+    assert_eq!(pair.b.step(&pull), MoveReply::Done, "one that has its copy goes on");
+    // As it was before it heard of the move.
+    pair.b = Pair::new().b;
+    assert_eq!(pair.b.step(&pull), MoveReply::Done);
+    pair.finish(id);
+    assert_eq!(pair.b.read(&get("a")), Reply::Bulk(b("kept")));
 }
 
 #[test]
