@@ -30,8 +30,13 @@ impl Dates {
         let newest = locked(&self.0).entry(group).or_default().clone();
         let mut newest = locked(&newest);
         let give_new = |one: Dated| {
-            // What a survivor has inherited may have been heard before the recovery.
-            let era = newest.filter(|_| one.is_inherited).map_or(era, |(known, _)| known);
+            let era = match *newest {
+                // What a survivor has inherited may have been heard before the recovery.
+                Some((known, _)) if one.is_inherited => known,
+                // The table of a config group that was recovered may have lost an era.
+                Some((known, _)) => era.max(known),
+                None => era,
+            };
             let mark = Some((era, one.date));
             // What is older, its listeners may have heard elsewhere, or at the process before it.
             let is_known = mark <= *newest || is_older(&one, now, uptime);
@@ -93,6 +98,7 @@ mod tests {
         assert_eq!(known(1, bulletin(1, true, &[(50, 1)])), 1, "the survivor has kept it");
         assert_eq!(known(1, bulletin(1, false, &[(60, 2)])), 0);
         assert_eq!(known(1, bulletin(1, true, &[(60, 2), (61, 3)])), 1, "its successor");
+        assert_eq!(known(0, bulletin(1, false, &[(62, 4)])), 0, "the table has lost the era");
     }
 
     #[test]
