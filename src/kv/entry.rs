@@ -22,7 +22,7 @@ use serde::de::DeserializeOwned;
 
 /// The version of the entries of a feature level, and of later ones up to the next line. All replicas know that level,
 /// and carry commands out as it says.
-const VERSIONS: [(u8, u32); 32] = [
+const VERSIONS: [(u8, u32); 33] = [
     (2, 1),
     (3, 4),
     (4, 5),
@@ -55,6 +55,7 @@ const VERSIONS: [(u8, u32); 32] = [
     (31, 37),
     (32, 38),
     (33, 39),
+    (34, 40),
 ];
 const NEWEST: u8 = VERSIONS[VERSIONS.len() - 1].0;
 /// In the version of an entry with scripts that may write, from that feature level on.

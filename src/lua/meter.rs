@@ -27,6 +27,8 @@ pub struct Limits {
     /// table with holes, ties in a sort, the numbers behind a seed, the bits of huge numbers, and the sign of `0/0`.
     /// And in corners of its libraries: `kv/machine/tests/levels/scripts.rs` has each.
     pub follows_lua: bool,
+    /// Whether all of a text counts also where only a part of it is looked at, or none, as in earlier releases.
+    pub counts_whole_texts: bool,
     /// Bytes held at a time.
     pub bytes: usize,
 }
@@ -98,7 +100,7 @@ impl Drop for Account {
 }
 
 /// Bytes that a step may move.
-const BYTES_PER_STEP: usize = 64;
+pub(super) const BYTES_PER_STEP: usize = 64;
 const PARTS_MIN: usize = 1024;
 
 impl Meter {
@@ -127,6 +129,15 @@ impl Meter {
     #[must_use]
     pub fn follows_lua(&self) -> bool {
         self.limits.follows_lua
+    }
+
+    /// Counts a text of so many bytes that is not gone through, [if that counts](Limits::counts_whole_texts).
+    pub(super) fn pass_by(&self, bytes: usize) -> Result<(), Excess> {
+        if self.counts_whole_texts() { self.walk(bytes) } else { Ok(()) }
+    }
+
+    pub(super) fn counts_whole_texts(&self) -> bool {
+        self.limits.counts_whole_texts
     }
 
     /// Whether a function may gather so many values to return.

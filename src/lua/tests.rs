@@ -30,10 +30,11 @@ const LIMITS: Limits = Limits {
     has_quirks: false,
     bounds_results: true,
     follows_lua: true,
+    counts_whole_texts: false,
     bytes: 16 * 1024 * 1024,
 };
 
-const EARLIER: Limits = Limits { follows_lua: false, ..LIMITS };
+const EARLIER: Limits = Limits { follows_lua: false, counts_whole_texts: true, ..LIMITS };
 
 fn run(text: &str) -> Result<String, String> {
     run_within(LIMITS, text)
@@ -399,8 +400,19 @@ fn what_one_step_goes_through_counts() {
             Err(trouble) => assert_eq!(trouble, "it ran for too long", "{script}"),
         }
     }
-    // Where tables follow Lua a text is hashed once, gone fields cost steps, nils are not stored, and a sort copies nothing.
-    assert_eq!(cheap, ["rawget(t, big)", "next(t)", "f()", "pcall(table.sort, t)"]);
+    // Now a text is hashed once and not compared with itself, gone fields cost steps, nils are not stored, and a sort
+    // copies nothing.
+    assert_eq!(
+        cheap,
+        [
+            "rawget(t, big)",
+            "rawset(t, big, 1)",
+            "next(t, big)",
+            "next(t)",
+            "f()",
+            "pcall(table.sort, t)"
+        ]
+    );
 }
 
 #[test]

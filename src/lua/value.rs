@@ -450,7 +450,11 @@ impl Value {
             #[expect(clippy::float_cmp, reason = "that is what equal means")]
             (Self::Number(one), Self::Number(other)) => one == other,
             (Self::Text(one), Self::Text(other)) => {
-                one.weigh();
+                let is_read =
+                    one.bytes().len() == other.bytes().len() && !Rc::ptr_eq(&one.0, &other.0);
+                if is_read || one.0.meter.counts_whole_texts() {
+                    one.weigh();
+                }
                 one == other
             }
             (Self::Table(one), Self::Table(other)) => one.is_same(other),

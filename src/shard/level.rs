@@ -46,9 +46,10 @@
 //! | 37 | entries of version 31; sessions let a unit in whole, and those with few replies beyond their bound; a request that is refused acknowledges; what a page of a move acknowledges is room for it |
 //! | 38 | entries of version 32; behind a command on several buckets that is sent back the rest of its unit is, and no other |
 //! | 39 | entries of version 33; a recovery forgets watches; a page of a move needs room only for the replies that it adds; `DIR/table`, `ages` and `boots` have checksums |
+//! | 40 | entries of version 34; a script pays only for the [part of a text](crate::lua::Limits::counts_whole_texts) that is looked at |
 
 /// The newest level that this program knows.
-pub const LEVEL_NEWEST: u32 = 39;
+pub const LEVEL_NEWEST: u32 = 40;
 /// The level from which on large rows are packed on disk (`store::state`).
 pub const PACKED_LEVEL: u32 = 2;
 /// The level from which on there are users and settings, and nodes tell each other which keys change.

@@ -12,6 +12,7 @@ const LIMITS: Limits = Limits {
     has_quirks: false,
     bounds_results: true,
     follows_lua: true,
+    counts_whole_texts: false,
     bytes: 4 * 1024 * 1024,
 };
 

@@ -31,6 +31,7 @@ const LIMITS: Limits = Limits {
     has_quirks: false,
     bounds_results: true,
     follows_lua: true,
+    counts_whole_texts: false,
     bytes: 64 * 1024 * 1024,
 };
 /// The first feature level at which effort has a limit.
@@ -44,6 +45,8 @@ const ERROR_BYTES_MAX: usize = 64 * 1024;
 const RESULTS_LEVEL: u32 = 20;
 /// The first that [follows Lua](Limits::follows_lua).
 const FOLLOWING_LEVEL: u32 = 33;
+/// The first that no longer [counts whole texts](Limits::counts_whole_texts).
+const PARTS_LEVEL: u32 = 40;
 
 /// The first feature level with [`Reply::BigNumber`].
 const BIG_NUMBERS_LEVEL: u32 = 8;
@@ -156,6 +159,7 @@ fn at_level(limits: Limits, level: u32) -> Limits {
         has_quirks: level < MENDED_LEVEL,
         bounds_results: level >= RESULTS_LEVEL,
         follows_lua: level >= FOLLOWING_LEVEL,
+        counts_whole_texts: level < PARTS_LEVEL,
         ..limits
     }
 }

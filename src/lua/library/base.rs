@@ -271,7 +271,7 @@ fn select(_: &mut dyn Machine, mut arguments: Arguments) -> Answer {
 
 fn tonumber(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
     if let Value::Text(text) = arguments.get(0) {
-        machine.meter().walk(text.bytes().len())?;
+        machine.meter().pass_by(text.bytes().len())?;
     }
     let base = arguments.integer_or(1, 10)?;
     if base == 10 {

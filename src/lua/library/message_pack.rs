@@ -159,7 +159,7 @@ fn unpack(machine: &mut dyn Machine, arguments: &Arguments, part: Option<(i64, i
     // Nothing asked for and nothing passed over means all of it, as there.
     let part = part.filter(|part| *part != (0, 0));
     let limit = if part.is_some() { limit } else { i64::MAX };
-    machine.meter().walk(rest.len() * 4)?;
+    machine.meter().pass_by(rest.len() * 4)?;
     let mut values = Vec::new();
     while !rest.is_empty() && (values.len() as u64) < limit.unsigned_abs() {
         machine.meter().may_return(values.len())?;
@@ -225,6 +225,9 @@ fn read(machine: &mut dyn Machine, rest: &mut &[u8], depth: usize) -> Result<Val
     };
     if kind == 's' {
         let bytes = take(rest, length)?.to_vec();
+        if !machine.meter().counts_whole_texts() {
+            machine.meter().walk(length)?;
+        }
         return Ok(Value::Text(Text::new(machine.meter(), bytes)?));
     }
     let table = Table::new(machine.meter())?;

@@ -82,8 +82,11 @@ static NEXT_MATCH: Native = Native { name: "gmatch_next", run: next_match };
 pub(super) fn gmatch(machine: &mut dyn Machine, arguments: Arguments) -> Answer {
     let state = Table::new(machine.meter())?;
     for at in 0..2 {
-        let part = arguments.text(at)?;
-        state.push(at, Value::Text(Text::new(machine.meter(), part)?))?;
+        let part = match arguments.get(at) {
+            Value::Text(text) if !machine.meter().counts_whole_texts() => text,
+            _ => Text::new(machine.meter(), arguments.text(at)?)?,
+        };
+        state.push(at, Value::Text(part))?;
     }
     state.push(2, Value::Number(0.0))?;
     Ok(vec![Function::native(machine.meter(), &NEXT_MATCH, Value::Table(state))?])

@@ -78,8 +78,9 @@ fn so_are_those_that_follow_lua() {
     let sorts = "local t = {1, 2, 3, 4} for i = 1, 300 do table.insert(t, 2, i * 7 % 31) end \
                  table.sort(t) while table.remove(t, 1) do end t[500] = 1 return #t";
     let scripts = CHARGES.iter().map(|(script, ..)| *script).chain([sorts]);
+    let limits = Limits { counts_whole_texts: true, ..LIMITS };
     assert_eq!(
-        Vec::from_iter(scripts.map(|script| least(script, LIMITS))),
+        Vec::from_iter(scripts.map(|script| least(script, limits))),
         [
             [168, 108, 2_850],
             [5_364, 17_469, 7_876],
@@ -90,4 +91,30 @@ fn so_are_those_that_follow_lua() {
             [16_929, 10_345, 9_375]
         ]
     );
+}
+
+#[test]
+fn of_a_text_counts_what_is_looked_at() {
+    let charges = |work| {
+        let script = format!(
+            "local s = ('x'):rep(6400) local t, same, other, packed = {{[s] = 1}}, s .. '', \
+             ('x'):rep(200) .. 'y' .. s, cmsgpack.pack(s, s) for i = 1, 100 do local _ = {work} end"
+        );
+        let [steps, effort, _] = least(&script, LIMITS);
+        [least(&script, Limits { counts_whole_texts: true, ..LIMITS })[0], steps, effort]
+    };
+    // Steps in earlier releases; steps and effort now.
+    for (work, charged) in [
+        ("s == ''", [10_937, 837, 1_351]),
+        ("s == s", [10_837, 737, 1_351]),
+        ("s == same", [10_837, 737, 21_351]),
+        ("t[s]", [10_837, 737, 1_351]),
+        ("t[same]", [10_837, 737, 22_151]),
+        ("s < other", [10_837, 1_037, 1_351]),
+        ("s < same", [10_837, 10_737, 1_351]),
+        ("tonumber(s)", [11_037, 937, 1_352]),
+        ("cmsgpack.unpack_one(packed)", [81_237, 11_137, 11_351]),
+    ] {
+        assert_eq!(charges(work), charged, "{work}");
+    }
 }

@@ -4,7 +4,7 @@ use super::globals::nonexistent;
 use super::{METAS_MAX, Vm};
 use crate::effort::Cost;
 use crate::lua::code::{Arithmetic, Comparison, Register};
-use crate::lua::meter::Meter;
+use crate::lua::meter::{BYTES_PER_STEP, Excess, Meter};
 use crate::lua::number;
 use crate::lua::value::{LONG, Machine as _, Text, Trouble, Value};
 use std::cmp::Ordering;
@@ -41,11 +41,11 @@ impl Vm<'_> {
         self.index(object, key)
     }
 
-    /// Long keys take their time.
+    /// In earlier releases a long text counts here, and again where it is hashed or compared.
     fn weigh(&self, key: &Value) -> Result<(), Trouble> {
         match key {
             Value::Text(text) if text.bytes().len() > LONG => {
-                Ok(self.meter.walk(text.bytes().len())?)
+                Ok(self.meter.pass_by(text.bytes().len())?)
             }
             _ => Ok(()),
         }
@@ -225,8 +225,7 @@ impl Vm<'_> {
         let order = match (one, other) {
             (Value::Number(one), Value::Number(other)) => one.partial_cmp(other),
             (Value::Text(one), Value::Text(other)) => {
-                self.meter.walk(one.bytes().len().min(other.bytes().len()))?;
-                Some(one.bytes().cmp(other.bytes()))
+                Some(order_of(&self.meter, one.bytes(), other.bytes())?)
             }
             _ => return self.is_less_by_meta(one, other, or_equal),
         };
@@ -312,6 +311,15 @@ impl Vm<'_> {
         }
         Ok(joined)
     }
+}
+
+/// Two texts are gone through as far as they are alike.
+fn order_of(meter: &Meter, one: &[u8], other: &[u8]) -> Result<Ordering, Excess> {
+    let (ones, others) = (one.as_chunks::<BYTES_PER_STEP>().0, other.as_chunks().0);
+    let pieces = ones.iter().zip(others).take_while(|(one, other)| one == other).count();
+    let alike = pieces * BYTES_PER_STEP;
+    meter.walk(if meter.counts_whole_texts() { one.len().min(other.len()) } else { alike })?;
+    Ok(one[alike..].cmp(&other[alike..]))
 }
 
 /// What [`Vm::field`] finds, where that is an object's own and nothing has to be counted.

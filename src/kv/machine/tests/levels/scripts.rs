@@ -223,6 +223,35 @@ fn corners_of_the_libraries_are_as_in_redis() {
     }
 }
 
+/// Redis takes some milliseconds for each.
+#[test]
+fn a_loop_does_not_pay_for_all_of_a_text_of_which_it_needs_little() {
+    for work in [
+        "if s == '' then break end",
+        "seen[s] = i",
+        "if tonumber(s) then break end",
+        "if s > other then break end",
+        "at = cmsgpack.unpack_one(s, at)",
+    ] {
+        let script = format!(
+            "local s = cmsgpack.pack(('x'):rep(20)):rep(20000) \
+             local at, seen, other = 0, {{}}, '\\255' .. s \
+             for i = 1, 10000 do {work} end return 1"
+        );
+        let at = |level| Replica::new().run_at(level, &parsed(&["EVAL", &script, "0"]));
+        assert!(error(&at(39)).contains("ran for too long"), "{work}");
+        assert_eq!(at(40), Reply::Integer(1), "{work}");
+    }
+}
+
+#[test]
+fn a_text_that_is_searched_is_held_once() {
+    let script = parsed(&["EVAL", "return ('x'):rep(4e7):gmatch('.')()", "0"]);
+    let at = |level| Replica::new().run_at(level, &script);
+    assert!(error(&at(39)).contains("too much memory"));
+    assert_eq!(at(40), bulk("x"));
+}
+
 /// Replicas that run different programs would drift apart by a sentence.
 #[test]
 fn what_scripts_hear_of_commands_stays() {
