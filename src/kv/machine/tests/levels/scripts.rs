@@ -223,7 +223,6 @@ fn corners_of_the_libraries_are_as_in_redis() {
     }
 }
 
-/// Redis takes some milliseconds for each.
 #[test]
 fn a_loop_does_not_pay_for_all_of_a_text_of_which_it_needs_little() {
     for work in [

@@ -95,6 +95,7 @@ fn a_move_is_an_orphan_when_it_is_handed_off_and_others_have_served_all_of_it() 
     let later = Epoch(begun.0 + 1);
     assert_eq!(asked(&pair, A, B, later), []);
     hand_off(&mut pair.a, &pair.b, id);
+    assert_eq!(orphans(&pair, A, |_| Owner::default()), [], "the table knows no owner");
     assert_eq!(asked(&pair, A, A, later), []);
     assert_eq!(asked(&pair, A, B, begun), []);
     assert_eq!(asked(&pair, A, B, later), [Some(B)]);
@@ -123,6 +124,7 @@ fn an_orphan_is_forgotten_only_when_its_destination_serves_it() {
     assert_eq!(step(gone_on, &[]), None, "one bucket would have two owners");
     assert_eq!(step(Owner { desired: Some(THIRD), ..there }, &[]), None, "or might");
     let Some((B, pull)) = step(there, &[]) else { panic!("the destination is not told") };
+    assert!(matches!(pull, MoveRecord::Pull { epoch: Epoch(7), .. }), "the table's: {pull:?}");
     assert_eq!(pair.b.step(&pull), MoveReply::Done, "one that has its copy goes on");
     // As it was before it heard of the move.
     pair.b = Pair::new().b;
