@@ -46,7 +46,7 @@
 //! | 37 | entries of version 31; sessions let a unit in whole, and those with few replies beyond their bound; a request that is refused acknowledges; what a page of a move acknowledges is room for it |
 //! | 38 | entries of version 32; behind a command on several buckets that is sent back the rest of its unit is, and no other |
 //! | 39 | entries of version 33; a recovery forgets watches; a page of a move needs room only for the replies that it adds; `DIR/table`, `ages` and `boots` have checksums |
-//! | 40 | entries of version 34; a script pays only for the [part of a text](crate::lua::Limits::counts_whole_texts) that is looked at |
+//! | 40 | entries of version 34; comparisons, keys, `tonumber`, `gmatch` and `cmsgpack` count only the [part of a text](crate::lua::Limits::counts_whole_texts) that they look at |
 
 /// The newest level that this program knows.
 pub const LEVEL_NEWEST: u32 = 40;

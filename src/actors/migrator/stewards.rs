@@ -1,4 +1,5 @@
-//! Which migrators of a node are awake, and what the config group is told of the owners of buckets.
+//! Which migrators of a node are awake, what the config group is told of the owners of buckets, and when a source ends
+//! a move by itself.
 
 use super::actor::{MigratorSeed, ShardMigrator, Wake, takes};
 use super::ask::steps;
@@ -23,12 +24,13 @@ const CLAIMS_MAX: usize = 4_096;
 /// After so long it is seen whether orphans have ended. Their groups can sleep in between.
 const ORPHANS_AGAIN: Duration = Duration::from_secs(5);
 
-/// See the module's first lines. Looks at everything when something has changed, and at nothing else.
+/// See the module's first lines. Looks at everything when something has changed, and again while there are orphans.
 pub(crate) struct Stewards {
     shared: Arc<Shared>,
     router: Router,
     /// With the board of the replica that each was started for.
     running: BTreeMap<GroupId, (Arc<Board>, Addr<ShardMigrator>)>,
+    /// The counts of changes at the last look; `None`: another is due.
     seen: Rc<Cell<Option<(u64, u64, u64)>>>,
     /// A report is on its way.
     reporting: Rc<Cell<bool>>,
