@@ -1,8 +1,11 @@
 //! Text of others, for a terminal or a log: what a terminal would obey, or what would hide text
 //! from its reader, is written out instead. Keys and values may hold any bytes, and so may the last
-//! words of a connection.
+//! words of a connection. Long lists are cut short.
 
 use std::fmt::Write;
+
+/// So many things of a list are named; the others are counted.
+const LISTED_MAX: usize = 20;
 
 /// What becomes of line ends and tabs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,6 +35,14 @@ pub fn printable(text: &[u8], lines: Lines) -> String {
         }
     }
     printable
+}
+
+/// `1, 2, 5`, short enough for a line however many they are.
+pub(crate) fn listed(things: &[impl ToString]) -> String {
+    let named = things.iter().take(LISTED_MAX).map(ToString::to_string);
+    let more = things.len().saturating_sub(LISTED_MAX);
+    let more = (more > 0).then(|| format!("{more} more"));
+    named.chain(more).collect::<Vec<_>>().join(", ")
 }
 
 /// Characters that change the order in which others are shown (Unicode's annex 9), or end a line.

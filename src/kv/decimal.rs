@@ -5,7 +5,7 @@
 //! must agree whatever they run on, so here the digits are added as one would on paper. What is taken for a number, how
 //! large it may be and how many digits are written are as in Redis.
 
-use super::number::{SumError, float};
+use super::number::{SumError, float, signed};
 use crate::effort::Cost;
 
 /// Digits behind the point that are written; what follows is rounded.
@@ -32,11 +32,7 @@ impl Decimal {
         if text.len() > TEXT_BYTES_MAX {
             return Err(SumError::NotAFloat);
         }
-        let (negative, number) = match text {
-            [b'-', rest @ ..] => (true, rest),
-            [b'+', rest @ ..] => (false, rest),
-            rest => (false, rest),
-        };
+        let (negative, number) = signed(text);
         let exponent = number.iter().position(|byte| byte.eq_ignore_ascii_case(&b'e'));
         let (mantissa, exponent) = match exponent {
             Some(at) => (&number[..at], power(&number[at + 1..])),
@@ -130,11 +126,7 @@ fn digits(text: &[u8]) -> Option<(Vec<i8>, i32)> {
 
 /// An exponent; one that no number has room for stays beyond all others.
 fn power(text: &[u8]) -> Option<i32> {
-    let (negative, digits) = match text {
-        [b'-', rest @ ..] => (true, rest),
-        [b'+', rest @ ..] => (false, rest),
-        rest => (false, rest),
-    };
+    let (negative, digits) = signed(text);
     let all_digits = !digits.is_empty() && digits.iter().all(u8::is_ascii_digit);
     let add = |power: i32, byte: &u8| power.saturating_mul(10).saturating_add((byte - b'0').into());
     // Half of what there is: room to count places with.

@@ -130,13 +130,18 @@ pub fn sum(a: &[u8], b: &[u8]) -> Result<String, SumError> {
     Ok(if total == 0.0 { "0".to_owned() } else { format!("{total}") })
 }
 
-/// The number times [`SCALE`], if that is an integer that fits.
-fn decimal(text: &[u8]) -> Option<i128> {
-    let (negative, digits) = match text {
+/// Whether it begins with a minus, and what follows its sign.
+pub(super) fn signed(text: &[u8]) -> (bool, &[u8]) {
+    match text {
         [b'-', rest @ ..] => (true, rest),
         [b'+', rest @ ..] => (false, rest),
         rest => (false, rest),
-    };
+    }
+}
+
+/// The number times [`SCALE`], if that is an integer that fits.
+fn decimal(text: &[u8]) -> Option<i128> {
+    let (negative, digits) = signed(text);
     let mut value = 0_i128;
     let mut places: Option<u32> = None;
     for byte in digits {

@@ -12,11 +12,10 @@ use crate::limits::{DISK_RELIEVED_BYTES, PROMOTION_LAG_MAX};
 use crate::net::message::{DISMISSED, GroupStatus, NodeStatus, UNREADABLE};
 use crate::raft::quorum::majority;
 use crate::shard::Table;
+use crate::text::listed;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// So many groups are named that share a problem; the others are counted.
-const GROUPS_NAMED: usize = 20;
 /// A group with fewer replicas cannot do without any.
 const SPARING_REPLICAS: usize = 3;
 
@@ -418,14 +417,10 @@ pub(crate) fn lines(problems: &[Problem]) -> Vec<String> {
         }
     }
     let line = |(node, what, groups): (Option<u32>, &str, Vec<u32>)| {
-        let named = groups.iter().take(GROUPS_NAMED).map(ToString::to_string);
-        let more = groups.len().saturating_sub(GROUPS_NAMED);
-        let more = (more > 0).then(|| format!("{more} more"));
-        let named: Vec<String> = named.chain(more).collect();
         let groups = match groups.len() {
             0 => None,
-            1 => Some(format!("group {}", named[0])),
-            _ => Some(format!("groups {}", named.join(", "))),
+            1 => Some(format!("group {}", groups[0])),
+            _ => Some(format!("groups {}", listed(&groups))),
         };
         let subject: Vec<String> =
             groups.into_iter().chain(node.map(|node| format!("node {node}"))).collect();

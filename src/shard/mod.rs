@@ -51,7 +51,7 @@ pub use moves::{MoveRules, Pair};
 pub use owners::{Actual, Bounds, BucketRange, FIRST_EPOCH, Owner, Owners, OwnersError, Run};
 pub use past::{Disorder, Past};
 pub use pending::Pending;
-pub use placement::{LeaderPlan, Transfer, desired_leader};
+pub use placement::{LeaderPlan, Transfer};
 #[cfg(test)]
 pub(crate) use plan::tests::plan as local_plan;
 pub use plan::{Founder, InitPlan, PlanError, TOGETHER};

@@ -27,12 +27,6 @@ impl Past {
         self.0.last().map(|(_, last)| *last)
     }
 
-    /// How many ranges they make up.
-    #[must_use]
-    pub fn ranges(&self) -> usize {
-        self.0.len()
-    }
-
     /// Remembers an id.
     pub fn insert(&mut self, id: u32) {
         if self.contains(id) {
@@ -85,7 +79,7 @@ mod tests {
             past.insert(id);
         }
         assert_eq!(past.0, [(0, 0), (3, 5), (9, 9), (u32::MAX, u32::MAX)]);
-        assert_eq!((past.ranges(), past.last()), (4, Some(u32::MAX)));
+        assert_eq!(past.last(), Some(u32::MAX));
     }
 
     #[test]

@@ -28,17 +28,6 @@ pub struct Transfer {
     pub to: NodeId,
 }
 
-/// The node that should lead `group`: see [`LeaderPlan::new`].
-#[must_use]
-pub fn desired_leader(
-    group: GroupId,
-    table: &Table,
-    alive: &BTreeSet<NodeId>,
-    leaders: &BTreeMap<GroupId, NodeId>,
-) -> Option<NodeId> {
-    LeaderPlan::new(table, alive, leaders).leader(group)
-}
-
 impl LeaderPlan {
     /// The plan for a cluster of which the nodes `alive` are well and `leaders` lead now.
     #[must_use]
@@ -149,7 +138,6 @@ mod tests {
         let now = leaders(&[(0, 3), (1, 2), (2, 2)]);
         let plan = LeaderPlan::new(&table, &nodes(&[2, 3]), &now);
         assert_eq!(plan.leader(GroupId(1)), Some(NodeId(3)));
-        assert_eq!(desired_leader(GroupId(1), &table, &nodes(&[2, 3]), &now), Some(NodeId(3)));
         // The config group of node 3 stays with whom it has among equals.
         for holder in [1, 2] {
             let now = leaders(&[(0, holder), (1, 1), (2, 2)]);

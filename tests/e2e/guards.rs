@@ -33,7 +33,7 @@ fn runtime() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread().enable_all().build().expect("a runtime")
 }
 
-/// What a node says to this certificate. All roles and questions are in the table of `actors/node/roles.rs`;
+/// What a node says to this certificate. All roles and questions are in the table of `actors/node/admin/roles.rs`;
 /// here are some with the certificates of a real cluster.
 #[test]
 fn each_role_does_its_own_work() {

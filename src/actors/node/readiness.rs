@@ -19,6 +19,7 @@ use crate::net::http::Readiness;
 use crate::net::message::{DISMISSED, NO_CLUSTER};
 use crate::raft::quorum::majority;
 use crate::shard::Table;
+use crate::text::listed;
 use crate::time::MonoMillis;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::Ordering::Relaxed;
@@ -27,8 +28,6 @@ use std::sync::{Arc, Mutex};
 /// How long a node waits for somebody to catch up with. Peers may have to learn its new address
 /// first, which a cluster's DNS keeps from them for some seconds.
 const PATIENCE_MILLIS: u64 = 10_000;
-/// So many groups are named that share a reason; the others are counted.
-const GROUPS_NAMED: usize = 20;
 
 /// How a replica is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -127,11 +126,11 @@ impl Doorkeeper {
                 }
                 State::Failed => "the replica here has failed: see the log, and restart this node",
             };
-            readiness.reasons.push(format!("{}: {why}", names(&groups)));
+            readiness.reasons.push(format!("{}: {why}", listed(&groups)));
         }
         if !alone.is_empty() {
             let why = "nobody is there to catch up with";
-            readiness.notes.push(format!("{}: {why}", names(&alone)));
+            readiness.notes.push(format!("{}: {why}", listed(&alone)));
         }
     }
 
@@ -143,13 +142,6 @@ impl Doorkeeper {
         let led_at = self.led.get(&group).copied().unwrap_or_default();
         seen.now.since(led_at) < PATIENCE_MILLIS
     }
-}
-
-fn names(groups: &[GroupId]) -> String {
-    let named = groups.iter().take(GROUPS_NAMED).map(ToString::to_string);
-    let more = groups.len().saturating_sub(GROUPS_NAMED);
-    let more = (more > 0).then(|| format!("{more} more"));
-    named.chain(more).collect::<Vec<_>>().join(", ")
 }
 
 /// Whether a replica belongs to its group, or is still being read and may.

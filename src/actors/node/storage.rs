@@ -98,9 +98,6 @@ impl Storage {
         };
         let state =
             FjallStore::open(&home.state_dir(), &options).map_err(|error| error.to_string())?;
-        if let Some(cut) = state.journal_cut() {
-            tracing::warn!("the state store's journal was cut, the log replays the rest: {cut:?}");
-        }
         let found = recovered.found;
         let (mut living, dead) =
             (recovered.groups.into_keys().collect::<BTreeSet<_>>(), recovered.dead);

@@ -310,13 +310,7 @@ impl Machine {
             return Err(MoveRefusal::Accepted(id));
         }
         let gone = self.moves.change().end(id).expect("just seen");
-        for bucket in gone.ranges.buckets() {
-            self.databases.forget(bucket);
-            self.buckets.change(bucket, |state| {
-                state.renew(state.next_epoch());
-                state.ownership = Ownership::Away;
-            });
-        }
+        self.let_go(&gone.ranges);
         Ok(MoveReply::Done)
     }
 

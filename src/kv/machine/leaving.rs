@@ -131,13 +131,18 @@ impl Machine {
             return Err(MoveRefusal::NotHandedOff(id));
         }
         let gone = self.moves.change().outgoing.remove(&id.number).expect("just seen");
-        for bucket in gone.ranges.buckets() {
+        self.let_go(&gone.ranges);
+        Ok(MoveReply::Done)
+    }
+
+    /// These buckets are elsewhere, and their rows here are dead.
+    pub(super) fn let_go(&mut self, ranges: &Ranges) {
+        for bucket in ranges.buckets() {
             self.databases.forget(bucket);
             self.buckets.change(bucket, |state| {
                 state.renew(state.next_epoch());
                 state.ownership = Ownership::Away;
             });
         }
-        Ok(MoveReply::Done)
     }
 }

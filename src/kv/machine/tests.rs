@@ -171,6 +171,13 @@ impl Replica {
         self.run_under(command, None)
     }
 
+    /// In one entry.
+    fn run_all(&mut self, commands: &[Command]) -> Vec<Reply> {
+        let mut entry = EntryBuilder::new(UnixMillis(self.time));
+        commands.iter().for_each(|command| entry.push(command, None));
+        self.apply(&entry.finish())
+    }
+
     fn run_at(&mut self, level: u32, command: &Command) -> Reply {
         let mut entry = EntryBuilder::new(UnixMillis(self.time)).of_level(level);
         entry.push(command, None);

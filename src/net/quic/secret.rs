@@ -28,16 +28,6 @@ impl fmt::Debug for NodeSecret {
 }
 
 impl NodeSecret {
-    /// A new one.
-    ///
-    /// # Errors
-    /// When the operating system has no randomness to give.
-    pub fn random() -> Result<Self, getrandom::Error> {
-        let mut bytes = [0; 32];
-        getrandom::fill(&mut bytes)?;
-        Ok(Self(bytes))
-    }
-
     pub(crate) fn endpoint_config(self) -> EndpointConfig {
         let reset = HmacSha256(self.derive(b"eraft stateless reset"));
         let ids = self.derive(b"eraft connection ids");

@@ -112,7 +112,7 @@ impl FjallStore {
         if let Some(cut) = &journal_cut {
             tracing::warn!(
                 ?cut,
-                "state store: the journal was gone, or ended in something that is no whole batch"
+                "the state store's journal was cut where it is gone or torn; the log replays the rest"
             );
         }
         let brake = Brake { space: Space::under(dir), ..Brake::default() };

@@ -10,7 +10,7 @@
 //!
 //! A row stays in the cache until the store has it, so it is never invisible in between. How much may
 //! stay is limited. So the apply thread's turn is: apply; freeze and submit if [`Overlay::can_freeze`];
-//! and while [`Overlay::must_wait`], wait for `written` and do nothing else. While the store is behind, keep to
+//! and while [`Overlay::is_full`], wait for `written` and do nothing else. While the store is behind, keep to
 //! [`Overlay::rate`].
 
 mod reverting;
@@ -299,23 +299,10 @@ impl Overlay {
         self.bytes() >= self.share.bytes
     }
 
-    /// Whether apply has to pause until the state thread has written something. False while there is
-    /// something to freeze: waiting then could be for ever.
-    #[must_use]
-    pub fn must_wait(&self) -> bool {
-        self.is_full() && !self.can_freeze()
-    }
-
     /// Whether everything is in the store.
     #[must_use]
     pub fn is_empty(&self) -> bool {
         !self.has_active() && self.frozen.is_empty()
-    }
-
-    /// The store behind it.
-    #[must_use]
-    pub fn store(&self) -> &Arc<dyn StateStore> {
-        &self.store
     }
 
     /// The first read that failed since this was last asked. [`crate::rows::Rows`] cannot say so; whatever was

@@ -7,7 +7,7 @@ use crate::actors::group::event::Lead;
 use crate::actors::group::freshness::Freshness;
 use crate::actors::group::payload::PayloadKind;
 use crate::actors::liveness::Health;
-use crate::ids::{Era, Generation, GroupId, Index, NodeId};
+use crate::ids::{Era, Generation, Index, NodeId};
 use crate::kv::EntryBuilder;
 use crate::kv::migration::MoveRecord;
 #[cfg(doc)]
@@ -90,12 +90,6 @@ impl Driver {
     pub fn lead_given_by(&self) -> Option<NodeId> {
         let leads = self.lead.role == Role::Leader;
         self.given.filter(|given| leads && given.0 == self.lead.term).map(|given| given.1)
-    }
-
-    /// The group.
-    #[must_use]
-    pub fn group(&self) -> GroupId {
-        self.group
     }
 
     /// The newest membership in force.

@@ -5,7 +5,7 @@ use super::{
 };
 use crate::kv::machine::budget::{REPLY_BYTES_MAX, ROW_BYTES_MAX};
 use crate::kv::machine::desk::CHANGED_BYTES_MAX;
-use crate::kv::{Command, EntryBuilder, Genesis, Machine, Reply, Words};
+use crate::kv::{Command, Genesis, Machine, Reply, Words};
 use crate::rdb;
 use crate::time::UnixMillis;
 use bytes::Bytes;
@@ -23,12 +23,6 @@ pub(super) fn replica() -> Replica {
     replica
 }
 
-fn run_together(replica: &mut Replica, commands: &[Command]) -> Vec<Reply> {
-    let mut entry = EntryBuilder::new(UnixMillis(replica.time));
-    commands.iter().for_each(|command| entry.push(command, None));
-    replica.apply(&entry.finish())
-}
-
 #[test]
 fn one_entry_writes_only_so_much_and_removes_what_it_likes() {
     let mut replica = replica();
@@ -37,7 +31,7 @@ fn one_entry_writes_only_so_much_and_removes_what_it_likes() {
     let persist = Command::GetEx { key: b("large"), expiry: crate::kv::GetExpiry::Persist };
     let mut commands = vec![touch; fit + 3];
     commands.extend([set("small", "1"), persist, get("small"), del("large")]);
-    let replies = run_together(&mut replica, &commands);
+    let replies = replica.run_all(&commands);
     assert!(replies[..fit].iter().all(|reply| *reply == Reply::Integer(LARGE as i64)));
     for reply in &replies[fit..fit + 5] {
         assert!(error(reply).starts_with("TRYAGAIN the commands sent together"), "{reply:?}");
@@ -64,7 +58,7 @@ fn the_replies_of_one_entry_carry_only_so_much() {
     let mut commands = vec![get("large"); fit + 1];
     let take = Command::GetDel { key: b("large") };
     commands.extend([set("small", "1"), take.clone(), get("small")]);
-    let replies = run_together(&mut replica, &commands);
+    let replies = replica.run_all(&commands);
     assert!(replies[..fit].iter().all(|reply| matches!(reply, Reply::Bulk(_))));
     assert!(error(&replies[fit]).starts_with("ERR reply too large"));
     assert_eq!(replies[fit + 1], Reply::Ok);

@@ -6,12 +6,6 @@ use crate::kv::spec::COMMANDS;
 use crate::kv::{Command, Deadline, EntryBuilder, ExpireCondition, Reply, Words};
 use crate::time::UnixMillis;
 
-fn together(replica: &mut Replica, commands: &[Command]) -> Vec<Reply> {
-    let mut entry = EntryBuilder::new(UnixMillis(replica.time));
-    commands.iter().for_each(|command| entry.push(command, None));
-    replica.apply(&entry.finish())
-}
-
 fn items(count: u64) -> String {
     (0..count).map(|at| format!("{at:050}")).collect::<Vec<_>>().join(" ")
 }
@@ -22,7 +16,7 @@ fn a_thousand_pushes_write_a_node_once() {
     replica.run(words(&format!("RPUSH list {}", items(200))));
     let puts = replica.rows.puts;
     let pushes: Vec<_> = (0..1_000).map(|at| words(&format!("RPUSH list {at}"))).collect();
-    let replies = together(&mut replica, &pushes);
+    let replies = replica.run_all(&pushes);
     assert_eq!(replies.last(), Some(&Reply::Integer(1_200)));
     assert!(replica.rows.puts - puts < 12, "{} rows", replica.rows.puts - puts);
     replica.check_parts();
@@ -97,7 +91,7 @@ fn commands_that_fail_change_nothing_whatever_stands_beside_them() {
         words("LMOVE list text LEFT LEFT"),
         words("LRANGE list 0 -1"),
     ];
-    let replies = together(&mut replica, &commands);
+    let replies = replica.run_all(&commands);
     let list = ["b", "d"].map(bulk);
     assert_eq!(replies[3], Reply::Integer(3));
     for wrong in [1, 2, 6] {
@@ -121,7 +115,7 @@ fn exec_does_nothing_if_a_watched_key_has_changed() {
     let watched = watch(&mut replica, "k");
     assert_eq!(replica.run(exec(watched.clone())), done);
     // Changed and changed back.
-    together(&mut replica, &[set("k", "w"), set("k", "v")]);
+    replica.run_all(&[set("k", "w"), set("k", "v")]);
     assert_eq!(replica.run(exec(watched)), Reply::NilArray);
     let watched = watch(&mut replica, "k");
     let mut replica = replica.reopened();
@@ -176,7 +170,7 @@ fn commands_in_one_entry_see_each_other() {
             });
         }
         let replies: Vec<_> = commands.iter().map(|command| one.run(command.clone())).collect();
-        assert_eq!(together(&mut many, &commands), replies);
+        assert_eq!(many.run_all(&commands), replies);
     }
     for replica in [&mut one, &mut many] {
         (0..5).for_each(|_| replica.tick(1));
