@@ -222,6 +222,12 @@ impl<'a> Health<'a> {
             };
             let mut add = |what: &str| problems.push(Problem::of_node(Some(status.node), what));
             status.troubles.iter().for_each(|trouble| add(trouble));
+            if self.is_isolated(status) {
+                add(
+                    "it answers, but is connected to no other node: see its log, and whether its address \
+                     and theirs reach each other (UDP, all IPv4 or all IPv6)",
+                );
+            }
             if status.disk_low {
                 add(
                     "its disk is nearly full: groups that it leads refuse writes that grow data; free \
@@ -233,6 +239,12 @@ impl<'a> Health<'a> {
             }
         }
         problems
+    }
+
+    /// Of one that has replicas, its groups tell that.
+    fn is_isolated(&self, status: &NodeStatus) -> bool {
+        let is_known = self.table.is_some_and(|table| table.nodes.contains_key(&status.node));
+        is_known && status.groups.is_empty() && status.connected.is_empty() && self.nodes.len() > 1
     }
 
     /// Why a group has no leader, and what to do.

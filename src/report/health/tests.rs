@@ -212,6 +212,16 @@ fn followers_that_do_not_reach_each_other_need_their_leader() {
 }
 
 #[test]
+fn a_node_without_replicas_that_reaches_nobody_is_named() {
+    let is_named = |said: &[Said]| problems(said).concat().contains("node 3: it answers, but");
+    let mut said = whole();
+    status(&mut said, 3).groups.clear();
+    assert!(!is_named(&said));
+    status(&mut said, 3).connected.clear();
+    assert!(is_named(&said));
+}
+
+#[test]
 fn a_removed_node_that_alone_answers_advises_no_recovery() {
     let mut said = whole();
     (1..=2).for_each(|node| silence(&mut said, node));
