@@ -125,6 +125,19 @@ fn an_endpoint_with_its_certificates_is_as_good_as_a_folder() {
 }
 
 #[test]
+fn endpoints_are_listed_as_people_write_lists() {
+    let cluster = Cluster::shared();
+    let check = |endpoints: &str| {
+        let mut command = Command::new(ctl::PROGRAM);
+        command.env("ERAFT_ENDPOINT", endpoints).env("ERAFT_CERTS", certs_of(&cluster));
+        outside::text(&outside::run(command.arg("status"), Duration::from_secs(30)))
+    };
+    let said = check(&format!("{}, {},", cluster.plain(1), cluster.plain(2)));
+    assert!(said.contains("leader") && !said.contains("does not answer"), "{said}");
+    assert!(check(" ").contains("is empty"));
+}
+
+#[test]
 fn a_folder_that_gives_way_to_the_environment_is_not_passed_over_in_silence() {
     let cluster = Cluster::shared();
     let said = |args: &[&str]| {

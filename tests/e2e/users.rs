@@ -148,7 +148,7 @@ fn a_node_that_has_missed_the_password_lets_nobody_in_without_it() {
     // The way back for who has lost it.
     let reset = cluster.ctl(&["reset-default-user"]);
     assert!(reset.status.success(), "{}", outside::text(&reset));
-    until("it is open again", || (fourth.client().line("GET k").text() == "v").then_some(()));
+    assert_eq!(fourth.client().line("GET k").text(), "v");
 }
 
 #[test]

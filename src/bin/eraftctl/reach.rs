@@ -65,8 +65,7 @@ impl Reach {
                     "--endpoint needs --certs DIR, the folder with ca.pem and your certificate",
                 )
             })?;
-            let endpoint = |address: &String| Endpoint { address: address.clone(), node: None };
-            (global.endpoint.iter().map(endpoint).collect(), certs)
+            (listed(&global.endpoint)?, certs)
         };
         let identity = identity(&certs)?;
         Ok(Self {
@@ -145,6 +144,18 @@ impl Reach {
             addresses.join(", ")
         ))
     }
+}
+
+/// As people write lists: `a:1, b:2,`.
+fn listed(addresses: &[String]) -> Result<Vec<Endpoint>, Trouble> {
+    let addresses = addresses.iter().map(|it| it.trim()).filter(|it| !it.is_empty());
+    let endpoints = Vec::from_iter(addresses.map(|it| Endpoint { address: it.into(), node: None }));
+    if endpoints.is_empty() {
+        return Err(Trouble::new(
+            "--endpoint (or ERAFT_ENDPOINT) is empty: name a node as HOST:PORT",
+        ));
+    }
+    Ok(endpoints)
 }
 
 async fn status(

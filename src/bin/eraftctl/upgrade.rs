@@ -13,7 +13,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 /// Nodes that were just started may need a moment to find each other; after that a no is the answer.
-const PATIENCE: Duration = Duration::from_secs(3);
+pub(crate) const PATIENCE: Duration = Duration::from_secs(3);
 /// Between two looks at who leads the config group.
 const LOOK: Duration = Duration::from_millis(200);
 

@@ -31,7 +31,7 @@ impl FromStr for HostPort {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let parsed = Address::parse(text);
+        let parsed = Address::parse(text.trim());
         let address = parsed.map_err(|error| format!("{text:?} is no HOST:PORT: {error}"))?;
         Ok(Self { host: address.host.to_owned(), port: address.port })
     }
@@ -106,7 +106,7 @@ impl FromStr for Cluster {
         for entry in text.split(',').map(str::trim).filter(|entry| !entry.is_empty()) {
             let (node, address) =
                 entry.split_once('=').ok_or_else(|| format!("{entry:?} is no NODE=HOST:PORT"))?;
-            cluster.add(node.trim(), address.trim().parse()?)?;
+            cluster.add(node.trim(), address.parse()?)?;
         }
         Ok(cluster)
     }
@@ -152,7 +152,7 @@ mod tests {
         for text in ["nonsense", "a:0", ":1", "a:70000"] {
             assert!(text.parse::<HostPort>().unwrap_err().contains(text), "{text}");
         }
-        let local: HostPort = "127.0.0.1:5".parse().unwrap();
+        let local: HostPort = " 127.0.0.1:5 ".parse().unwrap();
         assert_eq!(local.resolve(), Ok(([127, 0, 0, 1], 5).into()));
     }
 

@@ -52,8 +52,8 @@ pub(crate) fn check(config: Config) -> Result<NodeSettings, Trouble> {
         return Err(Trouble::new("node ids count from 1"));
     }
     let dashboard = dashboard(&config, NodeId(node))?;
-    let data_dir =
-        config.data_dir.ok_or_else(|| missing("--data-dir", "where the data is kept"))?;
+    let data_dir = config.data_dir.filter(|dir| !dir.as_os_str().is_empty());
+    let data_dir = data_dir.ok_or_else(|| missing("--data-dir", "where the data is kept"))?;
     let certs_dir =
         config.certs.ok_or_else(|| missing("--certs", "the folder with the certificates"))?;
     let mut join: Vec<String> =
@@ -334,6 +334,13 @@ mod tests {
         assert_eq!(settings.join, ["one:6379"]);
         assert!(settings.cluster.is_empty());
         assert_eq!(settings.announce[0], "127.0.0.1:6379");
+    }
+
+    #[test]
+    fn an_empty_data_dir_is_not_the_working_directory() {
+        assert!(
+            refused(|config| config.data_dir = Some("".into())).contains("--data-dir is missing")
+        );
     }
 
     #[test]
