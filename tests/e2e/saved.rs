@@ -162,6 +162,11 @@ fn a_backup_is_loaded_by_redis_and_by_any_cluster() {
     let size = |dir: &Path| dir.join("dump.rdb").metadata().expect("it is there").len();
     assert!(size(&second) * 2 < size(&first), "{} {}", size(&first), size(&second));
     good(&cluster.ctl(&["restore", "--check", path(&second)]));
+    for no_whole_dump in [&second.join("dump.rdb"), &first] {
+        let refused = cluster.ctl(&["import", path(no_whole_dump)]);
+        assert_eq!(refused.status.code(), Some(2), "{}", text(&refused));
+        assert!(text(&refused).contains("say `eraftctl restore"), "{}", text(&refused));
+    }
 
     let other = Cluster::start_plain(None);
     let mut theirs = client(&other.plain(2));

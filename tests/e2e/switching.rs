@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 use std::thread;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
@@ -153,6 +153,60 @@ fn one_import_follows_a_redis_at_a_time_and_notices_a_flush() {
     assert!(cluster.client(1).line("FLUSHALL").is_ok());
     let output = finish(import, "the import", LIMIT);
     assert!(!output.status.success() && text(&output).contains("flushed"), "{}", text(&output));
+}
+
+#[test]
+fn who_waits_for_replicas_is_answered_at_once() {
+    let Some(redis) = Redis::start_with(&AT_ONCE) else { return };
+    let (cluster, mut theirs) = (Cluster::start_plain(gate::half()), client(&redis.address));
+    let (import, _) = follow(&cluster, &redis);
+    // Unasked, a replica says a word each second.
+    let writes = 100;
+    let began = Instant::now();
+    for _ in 0..writes {
+        theirs.line("INCR counter");
+        says(&mut theirs, "WAIT 1 0", ":1");
+    }
+    assert!(began.elapsed().as_secs() < writes / 2);
+    process::signal(import.id(), Signal::SIGINT);
+    assert!(import.wait_with_output().expect("it ends").status.success());
+    assert_eq!(cluster.client(1).line("GET counter").text(), writes.to_string());
+}
+
+#[test]
+fn shards_change_their_functions_alike_and_leave_the_clusters_own() {
+    let Some(first) = Redis::start_with(&AT_ONCE) else { return };
+    let Some(second) = Redis::start_with(&AT_ONCE) else { return };
+    let cluster = Cluster::start_plain(gate::half());
+    let (mut ours, mut shards) =
+        (cluster.client(1), [&first, &second].map(|it| client(&it.address)));
+    let load = |client: &mut Client, name: &str| {
+        let text = format!(
+            "#!lua name={name}\nredis.register_function('{name}', function() return 1 end)"
+        );
+        assert_eq!(client.command(&["FUNCTION", "LOAD", &text]).text(), name);
+    };
+    load(&mut ours, "own");
+    shards.iter_mut().for_each(|shard| load(shard, "dumped"));
+    let imports = [&first, &second].map(|redis| follow(&cluster, redis).0);
+    for shard in &mut shards {
+        says(shard, "FUNCTION FLUSH", "+OK");
+        load(shard, "restored");
+        let Reply::Bulk(dump) = shard.line("FUNCTION DUMP") else { panic!("no dump") };
+        load(shard, "flushed");
+        let restored = shard.try_command(&[b"FUNCTION", b"RESTORE", &dump, b"FLUSH"]);
+        assert!(restored.expect("it answers").is_ok());
+        ["loaded", "deleted"].into_iter().for_each(|name| load(shard, name));
+        says(shard, "FUNCTION DELETE deleted", "+OK");
+    }
+    for import in imports {
+        process::signal(import.id(), Signal::SIGINT);
+        let output = import.wait_with_output().expect("it ends");
+        assert!(output.status.success(), "{}", text(&output));
+    }
+    let listed = ours.line("FUNCTION LIST");
+    let names = Vec::from_iter(listed.items().iter().map(|library| library.items()[1].text()));
+    assert_eq!(names, ["loaded", "own", "restored"]);
 }
 
 #[test]

@@ -21,7 +21,7 @@ use eraft::net::message::SavedPiece;
 use eraft::report::table::bytes;
 use fetch::{ANSWER, Fetches, Unreadable};
 use folder::Folder;
-pub(crate) use folder::{Chain, check};
+pub(crate) use folder::{Chain, check, refuse_as_dump};
 pub(crate) use manifest::Manifest;
 use manifest::Since;
 use notes::{Note, Notes, Subject};

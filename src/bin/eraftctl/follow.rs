@@ -10,6 +10,7 @@ mod carry;
 mod claim;
 mod compare;
 mod copy;
+mod functions;
 mod portions;
 mod position;
 mod receive;
@@ -20,7 +21,7 @@ mod upstream;
 
 use crate::answer::{Answer, Trouble, print, print_json, say};
 use crate::args::Import;
-use crate::import::{Choice, Counts, Lapses, Opened, change_functions, conclude, load_opened, now};
+use crate::import::{Choice, Counts, Lapses, Opened, conclude, load_opened, now};
 use crate::progress::Progress;
 use crate::reach::{Reach, newest};
 pub(crate) use address::Address;
@@ -36,10 +37,13 @@ use eraft::net::resp::{Decoder, Limits};
 use eraft::report::table::bytes;
 use eraft::shard::Bounds;
 use eraft::text::{Lines, printable};
+use functions::Brought;
 use position::Position;
 use receive::{Received, receive};
 use serde_json::json;
 use spool::Spool;
+use std::fmt::Display;
+use std::pin::pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
 use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
@@ -47,7 +51,7 @@ use stream::{Round, Stream};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{mpsc, oneshot};
 use tokio::task::{JoinHandle, spawn_blocking};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use upstream::Upstream;
 
 const CHUNK_BYTES: usize = 256 * 1024;
@@ -129,6 +133,7 @@ pub(crate) async fn run(
         received: received.clone(),
         stream: Stream::new(has_one_group, database),
         lapses: std::mem::take(&mut lapses.lock().expect("who held it has ended well")),
+        brought: Brought(std::mem::take(&mut counts.libraries)),
         decoder: Decoder::new(Limits {
             bulk_bytes_max: SENT_BYTES_MAX,
             request_bytes_max: SENT_BYTES_MAX,
@@ -149,6 +154,7 @@ pub(crate) async fn run(
     claim.end_after(done).await.map_err(broken_off)?;
     let Following { commands, refused, is_cut_off, .. } = following;
     if reach.json {
+        let refused = refused + counts.refused;
         print_json(&json!({ "keys": counts.written, "commands": commands, "refused": refused }))?;
     } else if refused > 0 || is_cut_off || counts.answer().is_err() {
         print(format!("{commands} commands followed"))?;
@@ -187,6 +193,22 @@ fn broken_off(trouble: Trouble) -> Trouble {
     ))
 }
 
+/// Says so while the cluster takes long. No signal ends that wait: it may be the one to switch, given twice.
+async fn patiently<T>(work: impl Future<Output = T>) -> T {
+    let (mut work, began) = (pin!(work), Instant::now());
+    loop {
+        match timeout(WORD, &mut work).await {
+            Ok(done) => return done,
+            Err(_) => say(&format!(
+                "waiting for the cluster for {} s now: see `eraftctl status`. Ctrl-C ends the import only once \
+                 everything is here; `kill -9 {}` gives it up",
+                began.elapsed().as_secs(),
+                std::process::id()
+            )),
+        }
+    }
+}
+
 /// `a command on "a", "b"`.
 fn named(command: &Command) -> String {
     let name = |key: &Bytes| match split(key) {
@@ -211,6 +233,7 @@ struct Following {
     received: Arc<Received>,
     stream: Stream,
     lapses: Lapses,
+    brought: Brought,
     decoder: Decoder,
     buffer: BytesMut,
     /// Bytes that left the spool.
@@ -239,7 +262,7 @@ impl Following {
         let (mut comparing, mut is_compared, mut until) = (None, false, None);
         let mut told = Instant::now();
         loop {
-            let count = self.step().await?;
+            let count = patiently(self.step()).await?;
             if until.is_some_and(|until| self.done() >= until) {
                 return Ok(());
             }
@@ -351,8 +374,8 @@ impl Following {
             }
         }
         for change in std::mem::take(&mut self.stream.functions) {
-            if let Err(why) = change_functions(&self.client, change).await {
-                self.refuse("FUNCTION", &ReplyError::err(why));
+            if let Err(why) = self.brought.follow(&self.client, change).await {
+                self.refuse("FUNCTION", &why);
             }
         }
         Ok(count)
@@ -373,7 +396,7 @@ impl Following {
         while let Some(round) = rounds.recv().await {
             progress.tell(done, "keys are copied anew");
             done += round.len() as u64;
-            for (command, error) in carry(&self.client, round).await?.fates {
+            for (command, error) in patiently(carry(&self.client, round)).await?.fates {
                 if let Some(error) = error {
                     self.refuse(&named(&command), &error);
                 }
@@ -394,7 +417,7 @@ impl Following {
         }
     }
 
-    fn refuse(&mut self, what: &str, error: &ReplyError) {
+    fn refuse(&mut self, what: &str, error: &dyn Display) {
         self.refused += 1;
         if self.refused <= TOLD_MAX {
             say(&format!("{what} was refused: {error}"));

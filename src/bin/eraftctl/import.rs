@@ -13,6 +13,7 @@ mod value;
 
 use crate::answer::{Answer, Trouble, print, print_json};
 use crate::args::Import;
+use crate::backup::refuse_as_dump;
 use crate::progress::Progress;
 use crate::reach::{Reach, newest};
 use eraft::client::{Client, ClientError};
@@ -42,6 +43,7 @@ pub(crate) async fn run(reach: &Reach, import: &Import) -> Result<Answer, Troubl
     let mut counts = Counts::default();
     let choice = Choice { replaces: import.replace, ..Choice::default() };
     let name = import.file.display().to_string();
+    refuse_as_dump(&import.file)?;
     // A pipe can be read only once.
     if import.file.is_file() {
         check(&import.file).map_err(|error| match error {
@@ -172,6 +174,7 @@ impl<'a> Loading<'a> {
                 }
                 Step::Large { name, pieces } => self.load_large(name, pieces).await?,
                 Step::Library(text, policy) => {
+                    self.counts.libraries.insert(text.clone());
                     if let Err(why) = libraries.load(&self.client, text, policy).await {
                         self.counts.refuse(why);
                     }

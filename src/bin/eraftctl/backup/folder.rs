@@ -223,13 +223,35 @@ fn read(dir: &Path) -> Result<Manifest, Trouble> {
     Ok(manifest)
 }
 
+/// Refuses the folder of a backup, and the dump file of one that leaves keys to an earlier one.
+pub(crate) fn refuse_as_dump(path: &Path) -> Result<(), Trouble> {
+    let is_part = |dir: &&Path| {
+        let since = read(dir).ok().and_then(|manifest| manifest.since);
+        path.ends_with(DUMP) && since.is_some_and(|since| !since.buckets.is_empty())
+    };
+    let (what, dir) = match path.parent().filter(is_part) {
+        Some(dir) => ("has only the keys that had changed since an earlier backup", dir),
+        None if path.join(MANIFEST).exists() => ("is a backup", path),
+        None => return Ok(()),
+    };
+    let dir = if dir.as_os_str().is_empty() { Path::new(".") } else { dir };
+    Err(Trouble::new(format!(
+        "{} {what}: say `eraftctl restore {}`",
+        path.display(),
+        dir.display()
+    )))
+}
+
 /// Reads all dump files, and says which is not as it was written.
 pub(crate) fn check(chain: &Chain) -> Result<(), Trouble> {
     chain.0.iter().try_for_each(|(dir, manifest)| check_one(&dir.join(DUMP), manifest))
 }
 
 fn damaged(path: &Path) -> Trouble {
-    Trouble::new(format!("{} is damaged: take another", path.display()))
+    Trouble::new(format!(
+        "{} is damaged, or a Redis that ran there has saved over it: take another",
+        path.display()
+    ))
 }
 
 /// A dump file, if it is as long as it was.

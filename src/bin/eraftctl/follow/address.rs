@@ -1,8 +1,7 @@
-//! Where a Redis is, as `redis://[USER[:PASSWORD]@]HOST[:PORT]`.
+//! Where a Redis is, as `redis://[[USER:]PASSWORD@]HOST[:PORT]`: so `redis-cli -u` reads it.
 
 use std::fmt;
 
-const SCHEME: &str = "redis://";
 const PORT: u16 = 6379;
 
 /// See the module's first lines.
@@ -16,27 +15,29 @@ pub(crate) struct Address {
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{SCHEME}{}:{}", self.host, self.port)
+        write!(f, "redis://{}:{}", self.host, self.port)
     }
 }
 
 impl Address {
     /// Reads one; `None` if it is no address, but the name of a file.
     pub(crate) fn parse(text: &str) -> Option<Result<Self, String>> {
-        if text.starts_with("rediss://") {
-            let why = "a Redis that speaks TLS cannot be followed directly: open a tunnel to it, such as `stunnel`, and name that";
-            return Some(Err(why.into()));
-        }
-        text.strip_prefix(SCHEME).map(|rest| {
-            Self::of(rest).ok_or_else(|| {
-                "no address such as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT".to_owned()
-            })
-        })
+        let (scheme, rest) = text.split_once("://")?;
+        // No error repeats the text: it may have a password.
+        let wrong = "no address such as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT";
+        let address = match scheme {
+            "redis" | "valkey" => Self::of(rest).ok_or(wrong),
+            "rediss" | "valkeys" => Err(
+                "a Redis that speaks TLS cannot be followed directly: open a tunnel to it, such as `stunnel`, and name that",
+            ),
+            _ => Err(wrong),
+        };
+        Some(address.map_err(str::to_owned))
     }
 
     fn of(rest: &str) -> Option<Self> {
         let (secret, place) = rest.rsplit_once('@').unwrap_or(("", rest));
-        let (user, password) = secret.split_once(':').unwrap_or((secret, ""));
+        let (user, password) = secret.split_once(':').unwrap_or(("", secret));
         // All databases come: a number behind the slash means nothing.
         let place = place.split(['/', '?']).next()?;
         let (host, port) = match place.strip_prefix('[') {
@@ -87,12 +88,14 @@ mod tests {
             ("redis://[::1]:7000", address("", "", "::1", 7000)),
             ("redis://:p%40ss@db/2?x=1", address("", "p@ss", "db", 6379)),
             ("redis://me:a:b@db:1", address("me", "a:b", "db", 1)),
+            ("valkey://secret@db", address("", "secret", "db", 6379)),
+            ("redis://me:@db", address("me", "", "db", 6379)),
             ("redis://", address("", "", "127.0.0.1", 6379)),
         ] {
             assert_eq!(Address::parse(text), Some(Ok(wanted)), "{text}");
         }
         assert_eq!(Address::parse("dump.rdb"), None);
-        for text in ["redis://db:port", "redis://:%4@db", "rediss://db"] {
+        for text in ["redis://db:port", "redis://:%4@db", "rediss://db", "unix://:secret@/db"] {
             assert!(Address::parse(text).is_some_and(|address| address.is_err()), "{text}");
         }
     }

@@ -8,6 +8,7 @@ use crate::progress::{self, Progress};
 use bytes::BytesMut;
 use eraft::rdb::{DumpFile, RdbError};
 use eraft::report::table::bytes;
+use memchr::memmem;
 use std::fs::File;
 use std::io::{self, Seek, Write};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering::Relaxed};
@@ -19,6 +20,8 @@ use tokio::sync::oneshot;
 const WORD: Duration = Duration::from_secs(1);
 /// How long to wait for more before it is looked whether anybody wants it.
 const WAIT: Duration = Duration::from_millis(200);
+/// With `REPLCONF GETACK` it asks for a word at once, since a client is in WAIT. A value with these bytes costs one more.
+const ASKING: &[u8] = b"GETACK";
 
 /// What has come since the dump.
 pub(super) struct Received {
@@ -73,7 +76,7 @@ pub(super) fn receive(
     // Whoever wanted it may have given up.
     let _ = dump.send((file, database));
     // Behind a dump with a mark it sends nothing before the first word.
-    let mut told = None::<Instant>;
+    let (mut told, mut latest) = (None::<Instant>, Vec::new());
     while !received.is_over.load(Relaxed) {
         if told.is_none_or(|told| told.elapsed() >= WORD) {
             told = Some(Instant::now());
@@ -83,6 +86,11 @@ pub(super) fn receive(
         if let Some(chunk) = upstream.soon(WAIT)? {
             received.spool.put(&chunk).map_err(local)?;
             received.bytes.fetch_add(chunk.len() as u64, Relaxed);
+            latest.drain(..latest.len().saturating_sub(ASKING.len() - 1));
+            latest.extend_from_slice(&chunk);
+            if memmem::find(&latest, ASKING).is_some() {
+                told = None;
+            }
         }
     }
     Ok(())

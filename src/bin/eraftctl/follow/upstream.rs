@@ -46,10 +46,11 @@ impl Upstream {
         let stream = connected
             .map_err(|error| Trouble::new(format!("cannot reach {name}: {error}; does it run?")))?;
         let mut upstream = Self { stream, buffer: BytesMut::new(), name, heard: Instant::now() };
-        if !address.password.is_empty() {
-            let (user, password) = (&*address.user, &*address.password);
-            let words = [&b"AUTH"[..], user, password];
-            upstream.ask(&words.into_iter().filter(|word| !word.is_empty()).collect::<Vec<_>>())?;
+        match (&*address.user, &*address.password) {
+            ([], []) => {}
+            ([], password) => _ = upstream.ask(&[b"AUTH", password])?,
+            // A user with `nopass` takes any password, also an empty one.
+            (user, password) => _ = upstream.ask(&[b"AUTH", user, password])?,
         }
         Ok(upstream)
     }

@@ -1,7 +1,9 @@
 //! What became of the keys of a file.
 
 use crate::answer::{Answer, Trouble};
+use bytes::Bytes;
 use serde::Serialize;
+use std::collections::BTreeSet;
 
 /// So many refusals are told one by one.
 const TOLD_MAX: usize = 20;
@@ -15,9 +17,12 @@ pub(crate) struct Counts {
     /// They were in the cluster already, and stay as they were.
     #[serde(rename = "already_there")]
     pub(crate) there: u64,
-    refused: u64,
+    pub(crate) refused: u64,
     /// The first of these.
     refusals: Vec<String>,
+    /// The texts of its libraries.
+    #[serde(skip)]
+    pub(crate) libraries: BTreeSet<Bytes>,
 }
 
 impl Counts {
