@@ -156,7 +156,7 @@ fn one_import_follows_a_redis_at_a_time_and_notices_a_flush() {
 }
 
 #[test]
-fn who_waits_for_replicas_is_answered_at_once() {
+fn the_import_confirms_writes_at_once_and_is_no_heir() {
     let Some(redis) = Redis::start_with(&AT_ONCE) else { return };
     let (cluster, mut theirs) = (Cluster::start_plain(gate::half()), client(&redis.address));
     let (import, _) = follow(&cluster, &redis);
@@ -168,9 +168,39 @@ fn who_waits_for_replicas_is_answered_at_once() {
         says(&mut theirs, "WAIT 1 0", ":1");
     }
     assert!(began.elapsed().as_secs() < writes / 2);
+    says(&mut theirs, "FAILOVER TIMEOUT 1500", "+OK");
+    eventually("it has given up", || {
+        theirs.line("INFO replication").text().contains("no-failover")
+    });
+    assert!(theirs.line("INFO replication").text().contains("role:master"));
     process::signal(import.id(), Signal::SIGINT);
     assert!(import.wait_with_output().expect("it ends").status.success());
     assert_eq!(cluster.client(1).line("GET counter").text(), writes.to_string());
+}
+
+#[test]
+fn what_was_confirmed_is_carried_over_though_the_redis_is_gone() {
+    let Some(redis) = Redis::start_with(&AT_ONCE) else { return };
+    let (cluster, mut theirs) = (Cluster::start_plain(gate::half()), client(&redis.address));
+    let (import, _) = follow(&cluster, &redis);
+    let many = "for i = 1, 1000 do redis.call('INCR', 'counter') end";
+    (0..100).for_each(|_| drop(theirs.command(&["EVAL", many, "0"])));
+    says(&mut theirs, "WAIT 1 0", ":1");
+    drop(redis);
+    let output = finish(import, "the import", LIMIT);
+    assert!(!output.status.success() && text(&output).contains("last copy"), "{}", text(&output));
+    assert_eq!(cluster.client(1).line("GET counter").text(), "100000");
+}
+
+#[test]
+fn what_the_end_may_need_is_tried_at_the_beginning() {
+    let flags = [&AT_ONCE[..], &["--rename-command", "PTTL", ""]].concat();
+    let Some(redis) = Redis::start_with(&flags) else { return };
+    let cluster = Cluster::start_plain(gate::half());
+    let (import, told) = follow(&cluster, &redis);
+    assert!(told[0].contains("unknown command 'PTTL'"), "{told:?}");
+    process::signal(import.id(), Signal::SIGINT);
+    assert!(import.wait_with_output().expect("it ends").status.success());
 }
 
 #[test]

@@ -87,9 +87,11 @@ fn scan(
     cursor: &[u8],
 ) -> Result<(Upstream, Bytes, Vec<Bytes>), Trouble> {
     redis.send(&[b"SELECT", database.to_string().as_bytes()])?;
-    // It may have fewer databases.
-    if matches!(redis.receive()?, Reply::Error(_)) {
-        return Ok((redis, Bytes::from_static(b"0"), Vec::new()));
+    match redis.receive()? {
+        Reply::Error(error) if database == 0 => return Err(redis.trouble(error)),
+        // It may have fewer databases.
+        Reply::Error(_) => return Ok((redis, Bytes::from_static(b"0"), Vec::new())),
+        _ => {}
     }
     let page = redis.ask(&[b"SCAN", cursor, b"COUNT", KEYS])?;
     let Reply::Array(page) = page else { return Err(redis.trouble("it has no SCAN")) };

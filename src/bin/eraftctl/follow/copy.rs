@@ -16,6 +16,22 @@ const KEYS_MAX: usize = 100;
 /// They are handed over when they have so many bytes.
 const ROUND_BYTES: usize = 8 * 1024 * 1024;
 
+/// Whether that Redis takes the commands for it from this user: they may be renamed, or forbidden.
+pub(super) fn try_out(address: &Address) -> Result<(), Trouble> {
+    let mut redis = Upstream::for_keys(address)?;
+    redis.ask(&[b"SELECT", b"0"])?;
+    for name in [b"PTTL", b"DUMP"] {
+        redis.send(&[name, b"eraft:import"])?;
+        // A shard may say that the key is another one's.
+        if let Reply::Error(error) = redis.receive()?
+            && (error.code == "ERR" || error.code == "NOPERM")
+        {
+            return Err(redis.trouble(error));
+        }
+    }
+    Ok(())
+}
+
 /// Hands over the commands that make these keys what they are there, some at a time, until nobody takes them.
 pub(super) fn copy(
     address: &Address,

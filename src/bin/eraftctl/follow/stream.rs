@@ -4,13 +4,14 @@
 //! several waits for all before it, and all behind it wait for it. Where one group has all keys, everything keeps its
 //! order and goes together.
 
-use super::rewritten::in_our_words;
+use super::rewritten::{in_our_words, written_keys};
 use bytes::Bytes;
+use eraft::database::{split, stored};
 use eraft::ids::Bucket;
 use eraft::kv::functions::FunctionCommand;
 use eraft::kv::parse::{Parsed, Split, across, chosen, parse, resolve};
 use eraft::kv::{Command, ReplyError, ScriptCommand};
-use eraft::limits::VALUE_BYTES_MAX;
+use eraft::limits::{KEY_BYTES_MAX, VALUE_BYTES_MAX};
 use std::collections::BTreeMap;
 
 /// A round has at most so many commands: what goes together has one budget of work.
@@ -72,6 +73,17 @@ impl Stream {
         }
     }
 
+    /// The keys, as they are stored, that a command has written which was not taken; if that is known, and they have a
+    /// place here.
+    pub(super) fn written_by(&self, words: &[Bytes]) -> Option<Vec<Bytes>> {
+        let database = chosen(self.database).ok()?;
+        let fitting = |name: &Bytes| {
+            let key = stored(database, name);
+            (split(name).0 == 0 && key.len() <= KEY_BYTES_MAX).then_some(key)
+        };
+        written_keys(words)?.into_iter().map(fitting).collect()
+    }
+
     fn take_ours(&mut self, words: &[Bytes]) -> Result<(), ReplyError> {
         let commands = match parse(resolve(words)?, words)? {
             Parsed::Connection(eraft::kv::parse::ConnectionCommand::Select(number)) => {
@@ -97,7 +109,9 @@ impl Stream {
                 self.functions.push(*change);
                 return Ok(());
             }
-            _ => return Err(ReplyError::err("it is not on keys")),
+            _ => {
+                return Err(ReplyError::err("it names no keys, and could hit those of others here"));
+            }
         };
         match &mut self.transaction {
             Some(transaction) => transaction.extend(commands),

@@ -30,6 +30,8 @@ pub(crate) struct Lapses {
     /// By [`name`].
     deadlines: HashMap<u64, i64>,
     lapsed: BTreeSet<Bytes>,
+    /// Those of them that nothing makes right again.
+    pinned: BTreeSet<Bytes>,
 }
 
 fn name(key: &[u8], what: Fleeting) -> u64 {
@@ -111,6 +113,15 @@ impl Lapses {
         self.lapsed.extend(command.stored_keys().iter().map(|key| Bytes::copy_from_slice(key)));
     }
 
+    /// They were written there by what is no command here. That is known before earlier commands are seen.
+    pub(crate) fn pin(&mut self, keys: Vec<Bytes>) {
+        // Not the buffer that they were cut from.
+        for key in keys.iter().map(|key| Bytes::copy_from_slice(key)) {
+            self.pinned.insert(key.clone());
+            self.lapsed.insert(key);
+        }
+    }
+
     /// These keys were found to differ.
     pub(crate) fn differ(&mut self, keys: Vec<Bytes>) {
         self.lapsed.extend(keys);
@@ -154,7 +165,9 @@ impl Lapses {
     }
 
     fn forget(&mut self, key: &Bytes) {
-        self.lapsed.remove(key);
+        if !self.pinned.contains(key) {
+            self.lapsed.remove(key);
+        }
         for what in [Fleeting::Key, Fleeting::Field] {
             self.deadlines.remove(&name(key, what));
         }
@@ -190,6 +203,14 @@ mod tests {
             lapses.saw(&command, [second.parse::<i64>().unwrap() * 1_000; 2]);
         }
         lapses.into_keys()
+    }
+
+    #[test]
+    fn a_key_that_was_passed_over_stays_so_through_earlier_commands() {
+        let mut lapses = Lapses::default();
+        lapses.pin(vec!["k".into()]);
+        lapses.saw(&Command::Del { keys: vec!["k".into()] }, [0; 2]);
+        assert_eq!(lapses.into_keys(), ["k"]);
     }
 
     #[test]
