@@ -11,12 +11,14 @@ use std::time::{Duration, Instant};
 use crate::chance::Chance;
 use crate::cluster::Cluster;
 use crate::ctl;
+use crate::newcomer::{Newcomer, asked};
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::reply::Reply;
 use crate::resp::Client;
 use crate::status::Status;
 use crate::stop::Stop;
+use crate::talk::eventually;
 
 /// A replica that is brought up to date from nothing, on a busy machine.
 const LIMIT: Duration = Duration::from_secs(60);
@@ -151,6 +153,29 @@ fn a_wiped_disk_counts_for_nothing_and_then_is_a_voter_again() {
     cluster.kill(1);
     everything_is_there(&cluster, 3, "w", 600);
     write(&cluster, 2, 600..650);
+}
+
+/// Lower ids dial, so the highest has to be found. The newcomer is started too early, as one with a copied id is.
+#[test]
+fn a_new_machine_takes_the_place_of_a_node_only_when_that_has_stopped() {
+    for node in [2, 3] {
+        let cluster = Cluster::start_calm();
+        write(&cluster, 1, 0..50);
+        cluster.wait_until_whole(LIMIT);
+        let disk = cluster.status().node(node).disk.clone();
+        let newcomer = Newcomer::start(&cluster, node);
+        eventually("it is refused", || newcomer.log().contains("runs already, with its own disk"));
+        assert_eq!(cluster.status().node(node).disk, disk);
+        assert_eq!(cluster.client(node).line("DBSIZE").integer(), 50);
+
+        cluster.kill(node);
+        let deadline = Instant::now() + LIMIT;
+        while !asked(&cluster, &["status", "--check"]).status.success() {
+            assert!(Instant::now() < deadline, "it is never well\n{}", cluster.node_logs());
+            std::thread::sleep(Duration::from_millis(100));
+        }
+        assert_eq!(newcomer.client().line("DBSIZE").integer(), 50);
+    }
 }
 
 /// Whoever replaces disks one by one goes on when `eraftctl` says so, and a leader remembers for a

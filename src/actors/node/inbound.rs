@@ -311,6 +311,10 @@ impl NodeInbound {
 }
 
 impl NodeInbound {
+    fn runs_with_its_disk(&self, node: NodeId) -> bool {
+        node == self.shared.node || self.shared.kinship_of(node) == Kinship::Peer
+    }
+
     /// Tells a peer of the groups that were recovered without it, before it can do anything there.
     fn tell_left_behind(&self, peer: NodeId, hello: &Hello) {
         let Some(routing) = self.shared.routing() else { return };
@@ -345,12 +349,16 @@ impl Inbound for NodeInbound {
                      is barred for ever; start it with an empty data directory, a removed node under a new id"
                 ),
             )),
+            // It would take the connection over, and the cluster would bar the disk of a node that is well.
+            Kinship::Stranger if self.runs_with_its_disk(node) => Err(CloseReason::new(
+                CloseCode::Incarnation,
+                format!(
+                    "{node} runs already, with its own disk. Give a further node an id of its own; this one takes \
+                     the place of {node}, and bars that disk for ever, as soon as that stops"
+                ),
+            )),
             Kinship::Unknown | Kinship::Peer | Kinship::Stranger => Ok(()),
         }
-    }
-
-    fn belongs(&self, peer: NodeId, disk: Incarnation) -> bool {
-        self.shared.kinship(peer, disk).counts()
     }
 
     fn ages(&self, peer: NodeId) -> Memory {

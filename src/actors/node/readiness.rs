@@ -88,7 +88,9 @@ impl Doorkeeper {
             Kinship::Stranger if self.may_be_helped(GroupId::CONFIG, seen) => readiness
                 .reasons
                 .push("its disk is new, and the cluster has not taken it back yet".into()),
-            Kinship::Stranger => {}
+            Kinship::Stranger => {
+                readiness.notes.push("its disk is new, and nobody is there to take it back".into());
+            }
             Kinship::Peer | Kinship::Unknown => self.judge_replicas(table, seen, &mut readiness),
         }
         readiness

@@ -356,7 +356,7 @@ fn hand_over(shared: &Shared, greeted: Greeted) -> Result<(), CloseReason> {
     };
     if matches!(shared.common.me.role, Role::Node(me) if me < id) {
         // It has knocked.
-        handle.whereabouts().see(&shared.common, id, &greeted);
+        handle.whereabouts().see(&greeted);
         let text = "the lower id dials, and that is this node";
         close(&greeted.connection, &CloseReason::new(CloseCode::Closing, text));
         return Ok(());

@@ -2,7 +2,7 @@
 
 use super::respond::Responder;
 use crate::age::Memory;
-use crate::ids::{Incarnation, NodeId};
+use crate::ids::NodeId;
 use crate::net::tls::Role;
 use crate::net::wire::{CloseReason, Hello, Lane};
 use bytes::Bytes;
@@ -27,11 +27,6 @@ pub trait Inbound: Send + Sync + 'static {
     /// # Errors
     /// The refusal, which the other side is told.
     fn admit(&self, hello: &Hello) -> Result<(), CloseReason>;
-
-    /// Whether this is the disk of that peer, as far as is known. No other is remembered by its address.
-    fn belongs(&self, _peer: NodeId, _disk: Incarnation) -> bool {
-        true
-    }
 
     /// How far this node's disk and that of a peer have come, for the hello to it.
     fn ages(&self, _peer: NodeId) -> Memory {

@@ -265,7 +265,7 @@ impl PeerTask {
         let id = self.handle.id();
         let (common, queues) = (self.common.clone(), self.handle.queues.clone());
         let connection = greeted.connection.clone();
-        queues.whereabouts.see(&common, id, &greeted);
+        queues.whereabouts.see(&greeted);
         for outbox in &queues.lanes {
             outbox.open();
         }

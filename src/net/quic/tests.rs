@@ -91,10 +91,6 @@ impl Inbound for Sink {
         }
     }
 
-    fn belongs(&self, _: NodeId, disk: Incarnation) -> bool {
-        disk == Incarnation(1)
-    }
-
     fn dismissed(&self, peer: NodeId, _: bool) {
         self.events.lock().unwrap().push(format!("dismissed by {peer}"));
     }

@@ -42,14 +42,12 @@ impl Whereabouts {
         }
     }
 
-    /// Remembers where somebody has spoken from, if that is the peer with its own disk.
-    pub(super) fn see(&self, common: &Common, peer: NodeId, greeted: &Greeted) {
-        if common.inbound.belongs(peer, greeted.hello.incarnation) {
-            let mut address = greeted.connection.remote_address();
-            // A socket of both families tells `::ffff:a.b.c.d`, a name `a.b.c.d`.
-            address.set_ip(address.ip().to_canonical());
-            self.known().seen = Some(address);
-        }
+    /// Remembers where the peer has spoken from, also with a new disk: nobody else would tell where that is.
+    pub(super) fn see(&self, greeted: &Greeted) {
+        let mut address = greeted.connection.remote_address();
+        // A socket of both families tells `::ffff:a.b.c.d`, a name `a.b.c.d`.
+        address.set_ip(address.ip().to_canonical());
+        self.known().seen = Some(address);
     }
 
     /// Dials the peer.

@@ -126,7 +126,7 @@ async fn a_peer_whose_name_leads_elsewhere_or_nowhere_is_found_where_it_knocks()
 }
 
 #[tokio::test]
-async fn a_stranger_is_not_dialed_where_it_knocks_and_who_is_barred_hears_so() {
+async fn a_new_disk_is_dialed_where_it_knocks_and_who_is_barred_hears_so() {
     let ca = Authority::new();
     let sinks =
         [Arc::new(Sink { barred: Some(Incarnation(3)), ..Sink::default() }), Arc::default()];
@@ -138,6 +138,6 @@ async fn a_stranger_is_not_dialed_where_it_knocks_and_who_is_barred_hears_so() {
         other.peer(NodeId(1), address(&one));
         other
     });
-    until("both have knocked twice", || sinks[1].events() == ["dismissed by n1"; 2]).await;
-    assert!(!to_two.is_connected());
+    until("one is told", || sinks[1].events().contains(&"dismissed by n1".into())).await;
+    until("the other is found", || to_two.is_connected()).await;
 }
