@@ -150,7 +150,9 @@ impl<'a> Health<'a> {
         }
         let groups = self.groups.iter();
         let leaderless = groups.clone().filter_map(|(id, group)| {
-            let is_led = group.leader().is_some() || self.is_led_unseen(group);
+            // Without the table only the nodes that were named are asked.
+            let is_led_unseen = self.table.is_none() && self.unseen_leader(group).is_some();
+            let is_led = group.leader().is_some() || is_led_unseen;
             (!is_led).then(|| Problem::of_group(*id, self.leaderless(group)))
         });
         let weak = groups.filter(|(_, group)| group.leader().is_some()).flat_map(|(id, group)| {
@@ -175,13 +177,12 @@ impl<'a> Health<'a> {
         leaderless.chain(nodes).chain(weak).chain(single).chain(self.thin_config()).collect()
     }
 
-    /// Without the table only the nodes that were named are asked. One of them may follow another.
-    fn is_led_unseen(&self, group: &Group<'_>) -> bool {
-        let follows = |(node, one): (&NodeId, &&GroupStatus)| {
+    /// One that has not answered, and whom a node that has is connected to and follows.
+    fn unseen_leader(&self, group: &Group<'_>) -> Option<NodeId> {
+        group.replicas.iter().find_map(|(node, one)| {
             let unseen = one.leader.filter(|leader| !self.nodes.contains_key(leader));
-            unseen.is_some_and(|leader| self.nodes[node].connected.contains(&leader))
-        };
-        self.table.is_none() && group.replicas.iter().any(follows)
+            unseen.filter(|leader| self.nodes[node].connected.contains(leader))
+        })
     }
 
     /// Who gives a cluster more copies may forget the group that has no keys.
@@ -249,6 +250,13 @@ impl<'a> Health<'a> {
 
     /// Why a group has no leader, and what to do.
     fn leaderless(&self, group: &Group<'_>) -> String {
+        if let Some(leader) = self.unseen_leader(group) {
+            return format!(
+                "is led by node {}, which others reach and which does not answer here: if that lasts, check its \
+                 --advertise, and the way to it",
+                leader.0
+            );
+        }
         let (voters, living) = (group.voters(), group.living());
         let away: Vec<NodeId> =
             voters.iter().filter(|node| !living.contains(node)).copied().collect();

@@ -249,8 +249,8 @@ pub const UNREADABLE: &str = "a table of its state could not be read, and compac
                               says why, and how to mend it";
 
 /// What is said of a node without a cluster. It may have lost its disk, and `init` would make a second one.
-pub const NO_CLUSTER: &str = "belongs to no cluster yet. If it had one, start that cluster's other nodes; only a new \
-                              cluster needs `eraftctl init`";
+pub const NO_CLUSTER: &str = "belongs to no cluster yet. If it had one, start that cluster's other nodes; a further \
+                              node needs --join, and only a new cluster `eraftctl init`";
 
 /// One node's view of itself.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]

@@ -259,6 +259,19 @@ fn a_leader_that_was_not_asked_is_not_taken_for_lost() {
 }
 
 #[test]
+fn nodes_that_only_the_asker_does_not_reach_are_no_lost_majority() {
+    let mut said = whole();
+    [1, 2].into_iter().for_each(|node| silence(&mut said, node));
+    assert!(
+        problems(&said)[0].contains("is led by node 1, which others reach"),
+        "{:?}",
+        problems(&said)
+    );
+    status(&mut said, 3).connected.clear();
+    assert!(problems(&said)[0].contains("has lost its majority"), "{:?}", problems(&said));
+}
+
+#[test]
 fn the_config_group_needs_as_many_replicas_as_the_data() {
     let mut table = cluster();
     table.groups.get_mut(&GroupId::CONFIG).unwrap().replicas.pop();
