@@ -73,6 +73,24 @@ fn flags_environment_and_file_agree() {
 }
 
 #[test]
+fn variables_are_read_as_templates_write_them() {
+    let node = [
+        ("ERAFT_NODE_ID", "1"),
+        ("ERAFT_DATA_DIR", "d"),
+        ("ERAFT_CERTS", "c"),
+        ("ERAFT_CLUSTER", "1=a:1"),
+    ];
+    let with = |more: &[(&'static str, &'static str)]| [&node[..], more].concat();
+    let empty = ["ERAFT_PID_FILE", "ERAFT_POD_NAME", "ERAFT_MEMORY", "ERAFT_JOIN", "ERAFT_HELPER"];
+    assert_eq!(printed(&[], &with(&empty.map(|name| (name, "")))), printed(&[], &node));
+    for (word, meaning) in [("1", true), ("TRUE", true), ("off", false)] {
+        let printed = printed(&[], &with(&[("ERAFT_LEASE_READS", word)]));
+        assert_eq!(printed["lease-reads"].as_bool(), Some(meaning), "{word}");
+    }
+    assert!(!print_config(&[], &with(&[("ERAFT_REDIS_TLS_CA", "")])).status.success());
+}
+
+#[test]
 fn the_password_is_left_out_and_asked_for() {
     let password = [("ERAFT_REQUIREPASS", "secret")];
     let output = print_config(FLAGS, &password);

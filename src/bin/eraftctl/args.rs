@@ -213,7 +213,7 @@ pub(crate) struct Get {
 pub(crate) struct Put {
     /// The key.
     pub(crate) key: String,
-    /// The value.
+    /// The value. In scripts put `--` before the key: else `-h` or `--json` is taken for a flag.
     #[arg(allow_hyphen_values = true)]
     pub(crate) value: String,
 }

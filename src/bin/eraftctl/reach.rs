@@ -100,9 +100,12 @@ impl Reach {
         let addresses = self.endpoints.iter().map(|endpoint| endpoint.address.clone());
         let options = ClientOptions { timeout: self.timeout, first, ..ClientOptions::default() };
         Client::connect(addresses, &self.identity, options).await.map_err(|error| {
-            Trouble::new(format!(
-                "no node answered: {error}; are they running? Their logs say more"
-            ))
+            // In rustls' words, which quinn passes on as text.
+            let step = match error.to_string().contains("invalid peer certificate") {
+                true => "is the ca.pem of --certs that of this cluster? See `eraftctl cert check`",
+                false => "are they running? Their logs say more",
+            };
+            Trouble::new(format!("no node answered: {error}; {step}"))
         })
     }
 

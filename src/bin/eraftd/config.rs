@@ -7,7 +7,8 @@ use crate::host_port::{Cluster, HostPort, listed};
 use crate::log::Format;
 use crate::size::Size;
 use crate::trouble::Trouble;
-use clap::{ArgAction, Args, ValueEnum};
+use clap::builder::BoolishValueParser;
+use clap::{Arg, ArgAction, Args, ValueEnum};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 
@@ -79,7 +80,8 @@ pub(crate) struct Config {
     /// The dashboard on --http may change the cluster: every user of this machine can then drain nodes and
     /// move buckets.
     #[arg(long, env = "ERAFT_HTTP_CHANGES", num_args = 0..=1, default_missing_value = "true",
-          require_equals = true, action = ArgAction::Set, value_name = "BOOL")]
+          require_equals = true, action = ArgAction::Set, value_name = "BOOL",
+          value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) http_changes: Option<bool>,
     /// Where to serve the dashboard and its API to other machines, with TLS and a login.
@@ -133,7 +135,8 @@ pub(crate) struct Config {
     /// Listen for Redis clients beyond this machine without both a password and TLS: whoever reaches the
     /// port may read and write everything, in clear text.
     #[arg(long, env = "ERAFT_INSECURE_PUBLIC", num_args = 0..=1, default_missing_value = "true",
-          require_equals = true, action = ArgAction::Set, value_name = "BOOL")]
+          require_equals = true, action = ArgAction::Set, value_name = "BOOL",
+          value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) insecure_public: Option<bool>,
     /// Worker threads [default: half of the processors, at least 1, at most 8].
@@ -156,7 +159,8 @@ pub(crate) struct Config {
     /// Serve reads without asking a quorum each time, on its word of a moment ago. Safe as long as no
     /// machine's clock runs faster than another's by a fifth; without it reads depend on no clock.
     #[arg(long, env = "ERAFT_LEASE_READS", num_args = 0..=1, default_missing_value = "true",
-          require_equals = true, action = ArgAction::Set, value_name = "BOOL")]
+          require_equals = true, action = ArgAction::Set, value_name = "BOOL",
+          value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) lease_reads: Option<bool>,
     /// A busy leader with few clients serves the replicas that its majority does without only once in so many
@@ -173,7 +177,8 @@ pub(crate) struct Config {
     pub(crate) busy_poll: Option<u64>,
     /// Take commands that break things on purpose (`eraftctl debug …`).
     #[arg(long, env = "ERAFT_DEBUG_COMMANDS", num_args = 0..=1, default_missing_value = "true",
-          require_equals = true, action = ArgAction::Set, value_name = "BOOL")]
+          require_equals = true, action = ArgAction::Set, value_name = "BOOL",
+          value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) debug_commands: Option<bool>,
     /// Write this process's id here, before any port opens.
@@ -188,7 +193,8 @@ pub(crate) struct Config {
     /// With --join: this node does not vote, and may vanish at any moment. It keeps copies of the groups that
     /// its clients read most, and passes on the entries of busy groups with many replicas.
     #[arg(long, env = "ERAFT_HELPER", num_args = 0..=1, default_missing_value = "true",
-          require_equals = true, action = ArgAction::Set, value_name = "BOOL")]
+          require_equals = true, action = ArgAction::Set, value_name = "BOOL",
+          value_parser = BoolishValueParser::new(), hide_possible_values = true)]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) helper: Option<bool>,
     /// SIGTERM means that this machine is taken away after so many seconds, 15 or more: the node has itself
@@ -368,6 +374,15 @@ impl Config {
             path.display()
         )))
     }
+}
+
+/// Templates set a variable to nothing where they have no value: that counts as not set. But not where a password or
+/// TLS would be dropped by it, or where it takes back what the file says.
+pub(crate) fn pass_over_if_empty(argument: Arg) -> Arg {
+    let name = argument.get_env().and_then(|name| name.to_str()).unwrap_or_default();
+    let counts = ["REQUIREPASS", "_TLS_", "ZONE"].iter().any(|part| name.contains(part));
+    let is_empty = std::env::var_os(name).is_some_and(|value| value.is_empty());
+    if is_empty && !counts { argument.env(None) } else { argument }
 }
 
 /// Whether a variable of the environment looks like one of ours, and none of our programs reads it.

@@ -26,7 +26,7 @@ mod settings;
 mod size;
 mod trouble;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 use std::process::ExitCode;
 
 // `Cargo.toml` says what this saves.
@@ -57,7 +57,10 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let arguments = Arguments::parse();
+    let command =
+        Arguments::command().mut_subcommands(|it| it.mut_args(config::pass_over_if_empty));
+    let arguments = Arguments::from_arg_matches(&command.get_matches());
+    let arguments = arguments.unwrap_or_else(|error| error.exit());
     let filter = arguments.log.as_deref().unwrap_or(log::DEFAULT);
     let done = match arguments.command {
         Command::Dev(dev) => dev::run(dev, filter).map(|()| ExitCode::SUCCESS),

@@ -95,6 +95,9 @@ pub(crate) fn check(config: Config) -> Result<NodeSettings, Trouble> {
     if password.as_deref() == Some("") {
         return Err(Trouble::new("--requirepass is empty; leave it out for no password"));
     }
+    if password.as_deref() == Some("…") {
+        return Err(Trouble::new("requirepass is the \"…\" of the manual: put a password there"));
+    }
 
     let asked = [
         ("--quic", config.quic),

@@ -110,7 +110,9 @@ impl Stream {
                 return Ok(());
             }
             _ => {
-                return Err(ReplyError::err("it names no keys, and could hit those of others here"));
+                return Err(ReplyError::err(
+                    "it names no keys, and could hit those of others here",
+                ));
             }
         };
         match &mut self.transaction {
