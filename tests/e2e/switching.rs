@@ -155,11 +155,19 @@ fn one_import_follows_a_redis_at_a_time_and_notices_a_flush() {
     assert!(!output.status.success() && text(&output).contains("flushed"), "{}", text(&output));
 }
 
+/// For longer than a replica is silent.
+fn stays_master(redis: &mut Client) {
+    says(redis, "FAILOVER TIMEOUT 1500", "+OK");
+    eventually("it has given up", || redis.line("INFO replication").text().contains("no-failover"));
+    assert!(redis.line("INFO replication").text().contains("role:master"));
+}
+
 #[test]
 fn the_import_confirms_writes_at_once_and_is_no_heir() {
     let Some(redis) = Redis::start_with(&AT_ONCE) else { return };
     let (cluster, mut theirs) = (Cluster::start_plain(gate::half()), client(&redis.address));
     let (import, _) = follow(&cluster, &redis);
+    stays_master(&mut theirs);
     // Unasked, a replica says a word each second.
     let writes = 100;
     let began = Instant::now();
@@ -168,11 +176,7 @@ fn the_import_confirms_writes_at_once_and_is_no_heir() {
         says(&mut theirs, "WAIT 1 0", ":1");
     }
     assert!(began.elapsed().as_secs() < writes / 2);
-    says(&mut theirs, "FAILOVER TIMEOUT 1500", "+OK");
-    eventually("it has given up", || {
-        theirs.line("INFO replication").text().contains("no-failover")
-    });
-    assert!(theirs.line("INFO replication").text().contains("role:master"));
+    stays_master(&mut theirs);
     process::signal(import.id(), Signal::SIGINT);
     assert!(import.wait_with_output().expect("it ends").status.success());
     assert_eq!(cluster.client(1).line("GET counter").text(), writes.to_string());
@@ -190,6 +194,26 @@ fn what_was_confirmed_is_carried_over_though_the_redis_is_gone() {
     let output = finish(import, "the import", LIMIT);
     assert!(!output.status.success() && text(&output).contains("last copy"), "{}", text(&output));
     assert_eq!(cluster.client(1).line("GET counter").text(), "100000");
+}
+
+#[test]
+fn a_key_is_copied_anew_after_words_that_only_redis_takes() {
+    let Some(redis) = Redis::start_with(&AT_ONCE) else { return };
+    let (cluster, mut theirs) = (Cluster::start_plain(gate::half()), client(&redis.address));
+    let (import, _) = follow(&cluster, &redis);
+    for line in ["SELECT 2", "MULTI", "DEL z", "ZADD z 0x10 a", "COPY z copy", "EXEC"] {
+        assert!(!theirs.line(line).is_error(), "{line}");
+    }
+    process::signal(import.id(), Signal::SIGINT);
+    let output = import.wait_with_output().expect("it ends");
+    assert!(
+        output.status.success() && text(&output).contains("ZADD is made up"),
+        "{}",
+        text(&output)
+    );
+    let mut ours = cluster.client(1);
+    ours.line("SELECT 2");
+    assert_eq!(["z", "copy"].map(|key| ours.command(&["ZSCORE", key, "a"]).text()), ["16"; 2]);
 }
 
 #[test]

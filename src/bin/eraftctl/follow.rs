@@ -67,7 +67,8 @@ pub(crate) async fn run(
     if !once && Position::of(address).await?.is_replica {
         say(
             "this Redis is a replica: only what has reached it when the import is ended comes here. Before that, \
-             compare `master_repl_offset` in its INFO with its master's",
+             compare `master_repl_offset` in its INFO with its master's. What clients write to the replica itself \
+             does not come",
         );
     }
     let own = address.clone();

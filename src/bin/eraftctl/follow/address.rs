@@ -25,7 +25,7 @@ impl Address {
         let (scheme, rest) = text.split_once("://")?;
         // No error repeats the text: it may have a password.
         let wrong = "no address such as redis://HOST:PORT or redis://USER:PASSWORD@HOST:PORT";
-        let address = match scheme {
+        let address = match &*scheme.to_ascii_lowercase() {
             "redis" | "valkey" => Self::of(rest).ok_or(wrong),
             "rediss" | "valkeys" => Err(
                 "a Redis that speaks TLS cannot be followed directly: open a tunnel to it, such as `stunnel`, and name that",
@@ -89,7 +89,7 @@ mod tests {
             ("redis://:p%40ss@db/2?x=1", address("", "p@ss", "db", 6379)),
             ("redis://me:a:b@db:1", address("me", "a:b", "db", 1)),
             ("valkey://secret@db", address("", "secret", "db", 6379)),
-            ("redis://me:@db", address("me", "", "db", 6379)),
+            ("REDIS://me:@db", address("me", "", "db", 6379)),
             ("redis://", address("", "", "127.0.0.1", 6379)),
         ] {
             assert_eq!(Address::parse(text), Some(Ok(wanted)), "{text}");

@@ -222,8 +222,11 @@ impl Following {
             self.stream.has_one_group &= !carried.was_torn;
             for (command, error) in carried.fates {
                 self.lapses.saw(&command, times);
-                if let Some(error) = error {
-                    self.miss(&command, &error);
+                match error {
+                    Some(error) => self.miss(&command, &error),
+                    // It may come to another result here: by chance, the time, or the order of fields.
+                    None if rewritten::has_their_script(&command) => self.lapses.missed(&command),
+                    None => {}
                 }
             }
         }

@@ -80,9 +80,9 @@ pub(super) fn receive(
     while !received.is_over.load(Relaxed) {
         if told.is_none_or(|told| told.elapsed() >= WORD) {
             told = Some(Instant::now());
-            // One byte short. FAILOVER hands over to any replica that has said all, and would leave no master
+            // One byte short, or at 0 beyond. FAILOVER hands over to any replica that has said all, and would leave no master
             // (`updateFailoverStatus` in its `replication.c`). For WAIT it is enough: the asking comes behind the write.
-            let offset = (start + received.bytes.load(Relaxed)).saturating_sub(1);
+            let offset = (start + received.bytes.load(Relaxed)).abs_diff(1);
             upstream.send(&[b"REPLCONF", b"ACK", offset.to_string().as_bytes()])?;
         }
         if let Some(chunk) = upstream.soon(WAIT)? {

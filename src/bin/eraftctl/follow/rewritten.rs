@@ -34,14 +34,15 @@ pub(super) fn in_our_words(words: &[Bytes]) -> Option<Vec<Vec<Bytes>>> {
     }
 }
 
-/// What a command writes that only Redis 8 or Valkey has, or that has an option of theirs.
+/// What a command writes that only Redis 8 or Valkey has, or that they take with words that are refused here.
 pub(super) fn written_keys(words: &[Bytes]) -> Option<Vec<&Bytes>> {
     match &words.first()?.to_ascii_uppercase()[..] {
         b"SET" | b"DELEX" | b"HSETEX" | b"HGETDEL" | b"HPEXPIREAT" | b"XADD" | b"XTRIM"
-        | b"XACKDEL" | b"XDELEX" | b"XNACK" | b"XCFGSET" | b"ZUNIONSTORE" | b"ZINTERSTORE" => {
+        | b"XACKDEL" | b"XDELEX" | b"XNACK" | b"XCFGSET" | b"ZADD" | b"ZINCRBY"
+        | b"ZRANGESTORE" | b"ZUNIONSTORE" | b"ZINTERSTORE" | b"GEOSEARCHSTORE" => {
             Some(vec![words.get(1)?])
         }
-        b"BITOP" => Some(vec![words.get(2)?]),
+        b"BITOP" | b"PFDEBUG" => Some(vec![words.get(2)?]),
         b"MSETEX" => {
             let count = usize::try_from(integer(words.get(1)?)?).ok()?;
             Some(words[2..].iter().step_by(2).take(count).collect())
