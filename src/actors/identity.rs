@@ -5,10 +5,11 @@
 //! that had one before. A disk that took the place of another bars that one for ever: such pairs of node and
 //! disk stand in [`Table::barred`].
 
-use crate::ids::{Incarnation, NodeId};
+use crate::ids::{BootId, Incarnation, NodeId};
 use crate::shard::Table;
 use crate::time::MonoMillis;
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::sync::RwLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -46,17 +47,38 @@ impl Kinship {
     }
 }
 
-/// The disks of connected peers, and since when they are.
+/// One that says to be a node.
+#[derive(Clone, Copy, Debug)]
+pub struct Process {
+    /// 0: it does not tell, as some requests do not.
+    pub disk: Incarnation,
+    /// Likewise.
+    pub boot: BootId,
+    /// From where it speaks; `None`: it is this one.
+    pub address: Option<SocketAddr>,
+}
+
+impl Process {
+    /// Whether another may run beside this one. At the same address it cannot: it comes after it.
+    #[must_use]
+    pub fn is_doubled_by(self, other: Self) -> bool {
+        let is_other = ![self.disk, Incarnation(0)].contains(&other.disk)
+            || ![self.boot, BootId(0)].contains(&other.boot);
+        is_other && other.address != self.address
+    }
+}
+
+/// The processes of connected peers, and since when they are.
 #[derive(Debug, Default)]
 pub struct Links {
-    disks: RwLock<BTreeMap<NodeId, (Incarnation, MonoMillis)>>,
+    processes: RwLock<BTreeMap<NodeId, (Process, MonoMillis)>>,
     openings: AtomicU64,
 }
 
 impl Links {
     /// A connection stands.
-    pub fn opened(&self, peer: NodeId, disk: Incarnation, now: MonoMillis) {
-        self.disks.write().expect("no panic while held").insert(peer, (disk, now));
+    pub fn opened(&self, peer: NodeId, process: Process, now: MonoMillis) {
+        self.processes.write().expect("no panic while held").insert(peer, (process, now));
         self.openings.fetch_add(1, Relaxed);
     }
 
@@ -67,22 +89,46 @@ impl Links {
 
     /// It is gone.
     pub fn closed(&self, peer: NodeId) {
-        self.disks.write().expect("no panic while held").remove(&peer);
+        self.processes.write().expect("no panic while held").remove(&peer);
     }
 
-    /// The disk of a connected peer.
+    /// That of a connected peer.
+    pub fn process(&self, peer: NodeId) -> Option<Process> {
+        self.processes.read().expect("no panic while held").get(&peer).map(|(process, _)| *process)
+    }
+
+    /// Its disk.
     pub fn disk(&self, peer: NodeId) -> Option<Incarnation> {
-        self.disks.read().expect("no panic while held").get(&peer).map(|(disk, _)| *disk)
+        self.process(peer).map(|process| process.disk)
     }
 
     /// When its connection was made.
     pub(super) fn opened_at(&self, peer: NodeId) -> Option<MonoMillis> {
-        self.disks.read().expect("no panic while held").get(&peer).map(|(_, at)| *at)
+        self.processes.read().expect("no panic while held").get(&peer).map(|(_, at)| *at)
     }
 
-    /// All of them.
+    /// The disks of all.
     pub fn all(&self) -> BTreeMap<NodeId, Incarnation> {
-        let disks = self.disks.read().expect("no panic while held");
-        disks.iter().map(|(peer, (disk, _))| (*peer, *disk)).collect()
+        let all = self.processes.read().expect("no panic while held");
+        all.iter().map(|(peer, (process, _))| (*peer, process.disk)).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_double_is_another_process_at_another_address() {
+        let process = |disk, boot, port: u16| Process {
+            disk: Incarnation(disk),
+            boot: BootId(boot),
+            address: Some(([127, 0, 0, 1], port).into()),
+        };
+        let doubles =
+            |(disk, boot, port)| process(1, 1, 1).is_doubled_by(process(disk, boot, port));
+        assert!([(1, 2, 2), (2, 2, 2), (2, 0, 2)].into_iter().all(doubles));
+        // Restarted, wiped, and three kinds of its own requests.
+        assert!(![(1, 2, 1), (2, 2, 1), (1, 1, 2), (1, 0, 2), (0, 0, 2)].into_iter().any(doubles));
     }
 }

@@ -44,6 +44,8 @@ pub struct Life {
     /// Since the last connection was made, a peer has said that this node was removed. Written by the endpoint's
     /// thread.
     pub(super) dismissed: AtomicBool,
+    /// The same, that another process of this node runs.
+    pub(super) doubled: AtomicBool,
     /// The last peer that has said that this node is barred for ever, unless it has connected since; else 0. Written by
     /// the same.
     pub(super) barred_by: AtomicU32,

@@ -138,6 +138,7 @@ mod tests {
     use crate::net::test_port::reserved;
     use crate::net::tls::{Role, create_ca, issue};
     use crate::net::wire::{CloseCode, CloseReason, Hello, Lane};
+    use std::net::SocketAddr;
 
     #[test]
     fn a_refusal_is_final_only_if_all_refuse_for_good() {
@@ -155,10 +156,10 @@ mod tests {
     struct Mute;
 
     impl quic::Inbound for Mute {
-        fn admit(&self, _: &Hello) -> Result<(), CloseReason> {
+        fn admit(&self, _: &Hello, _: SocketAddr) -> Result<(), CloseReason> {
             Ok(())
         }
-        fn connected(&self, _: NodeId, _: &Hello, _: u16) {}
+        fn connected(&self, _: NodeId, _: &Hello, _: SocketAddr) {}
         fn frames(&self, _: NodeId, _: Lane, _: Vec<Bytes>) {}
         fn disconnected(&self, _: NodeId, _: &str) {}
         fn request(&self, _: quic::Requester, _: Bytes, _: quic::Responder) {}

@@ -4,6 +4,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
@@ -164,7 +165,7 @@ fn a_new_machine_takes_the_place_of_a_node_only_when_that_has_stopped() {
         cluster.wait_until_whole(LIMIT);
         let disk = cluster.status().node(node).disk.clone();
         let newcomer = Newcomer::start(&cluster, node);
-        eventually("it is refused", || newcomer.log().contains("runs already, with its own disk"));
+        eventually("it is refused", || newcomer.log().contains("runs already"));
         assert_eq!(cluster.status().node(node).disk, disk);
         assert_eq!(cluster.client(node).line("DBSIZE").integer(), 50);
 
@@ -175,6 +176,32 @@ fn a_new_machine_takes_the_place_of_a_node_only_when_that_has_stopped() {
             std::thread::sleep(Duration::from_millis(100));
         }
         assert_eq!(newcomer.client().line("DBSIZE").integer(), 50);
+    }
+}
+
+/// As the first node of a cluster for tests that is made of copies: it remembers where the others were.
+#[test]
+fn a_copy_of_a_node_that_runs_is_kept_out() {
+    for node in [1, 3] {
+        let mut cluster = Cluster::start_calm();
+        write(&cluster, 1, 0..50);
+        cluster.kill(node);
+        let copy = cluster.folder.join(format!("newcomer-{node}"));
+        fs::create_dir(&copy).expect("a folder");
+        let data = cluster.folder.join(format!("node-{node}")).join("data");
+        assert!(
+            outside::run(Command::new("cp").arg("-a").args([data, copy]), LIMIT).status.success()
+        );
+        cluster.revive(node);
+        cluster.wait_until_whole(LIMIT);
+        let copy = Newcomer::start(&cluster, node);
+        for refused in ["does not know this node's new address", "cannot reach the peer"] {
+            let is_told = |line: &str| line.contains(refused) && line.contains("runs already");
+            eventually(refused, || copy.log().lines().any(is_told));
+        }
+        assert!(!cluster.node_logs().contains("old copy"));
+        assert!(!cluster.client(2).line("CLUSTER NODES").text().contains(&copy.plain()));
+        write(&cluster, node, 50..100);
     }
 }
 

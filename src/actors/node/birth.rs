@@ -9,7 +9,7 @@ use super::host::Host;
 use crate::actors::poller::{Poller, PollerMessage};
 use crate::actors::shared::Shared;
 use crate::actors::threads::LogHandle;
-use crate::ids::{ClusterId, NodeId, TableVersion};
+use crate::ids::{BootId, ClusterId, NodeId, TableVersion};
 use crate::limits;
 use crate::net::message::{Identity, PeerMessage};
 use crate::shard::{Founder, InitPlan, NodeInfo, ReplicatedLimits, Table};
@@ -30,6 +30,7 @@ pub(super) struct Birthplace {
     pub(super) shared: Arc<Shared>,
     pub(super) home: Arc<Home>,
     pub(super) info: NodeInfo,
+    pub(super) boot: BootId,
     /// The nodes that are to found the cluster, this one among them.
     pub(super) founders: Vec<NodeId>,
     pub(super) log: LogHandle,

@@ -7,7 +7,7 @@ use crate::actors::bridging;
 use crate::actors::detours;
 use crate::actors::group::event::{Event, ReplyTo};
 use crate::actors::group::message::GroupMessage;
-use crate::actors::identity::Kinship;
+use crate::actors::identity::{Kinship, Process};
 use crate::actors::mailbox::Undelivered;
 use crate::actors::metrics;
 use crate::actors::notices;
@@ -311,8 +311,21 @@ impl NodeInbound {
 }
 
 impl NodeInbound {
-    fn runs_with_its_disk(&self, node: NodeId) -> bool {
-        node == self.shared.node || self.shared.kinship_of(node) == Kinship::Peer
+    /// Refuses a second process of a node that runs with its own disk. An empty one would have that disk barred; one
+    /// on a copy would take the node's address, and tell the others that their disks are old.
+    fn refuse_double(&self, node: NodeId, other: Process) -> Result<(), CloseReason> {
+        let (disk, boot) = (self.birthplace.info.incarnation, self.birthplace.boot);
+        let own = (node == self.shared.node).then_some(Process { disk, boot, address: None });
+        let first = own.or_else(|| self.shared.peers.links.process(node));
+        let is_well = |first: &Process| self.shared.kinship(node, first.disk) == Kinship::Peer;
+        if !first.filter(is_well).is_some_and(|first| first.is_doubled_by(other)) {
+            return Ok(());
+        }
+        let text = format!(
+            "{node} runs already, unless it has ended in the last seconds. Give a further node an id of its own, \
+             and keep copies away from this cluster: this one takes the place of {node} when that stops"
+        );
+        Err(CloseReason::new(CloseCode::Doubled, text))
     }
 
     /// Tells a peer of the groups that were recovered without it, before it can do anything there.
@@ -333,9 +346,16 @@ impl NodeInbound {
     }
 }
 
+fn process(hello: &Hello, from: SocketAddr) -> Process {
+    Process { disk: hello.incarnation, boot: hello.boot, address: Some(from) }
+}
+
 impl Inbound for NodeInbound {
-    fn admit(&self, hello: &Hello) -> Result<(), CloseReason> {
+    fn admit(&self, hello: &Hello, from: SocketAddr) -> Result<(), CloseReason> {
         let Role::Node(node) = hello.from else { return Ok(()) };
+        if self.shared.kinship(node, hello.incarnation) != Kinship::Barred {
+            self.refuse_double(node, process(hello, from))?;
+        }
         self.hear_of_disks(&hello.ages);
         if self.shared.ages().is_doubted() {
             let text = "this node's disk was put back from an old copy, and it begins anew";
@@ -349,14 +369,6 @@ impl Inbound for NodeInbound {
                      is barred for ever; start it with an empty data directory, a removed node under a new id"
                 ),
             )),
-            // It would take the connection over, and the cluster would bar the disk of a node that is well.
-            Kinship::Stranger if self.runs_with_its_disk(node) => Err(CloseReason::new(
-                CloseCode::Incarnation,
-                format!(
-                    "{node} runs already, with its own disk. Give a further node an id of its own; this one takes \
-                     the place of {node}, and bars that disk for ever, as soon as that stops"
-                ),
-            )),
             Kinship::Unknown | Kinship::Peer | Kinship::Stranger => Ok(()),
         }
     }
@@ -367,8 +379,9 @@ impl Inbound for NodeInbound {
         self.shared.ages().told_in_hello(peer, counts)
     }
 
-    fn connected(&self, peer: NodeId, hello: &Hello, _: u16) {
-        self.shared.peers.links.opened(peer, hello.incarnation, self.shared.mono());
+    fn connected(&self, peer: NodeId, hello: &Hello, from: SocketAddr) {
+        self.shared.peers.links.opened(peer, process(hello, from), self.shared.mono());
+        self.shared.life.doubled.store(false, Relaxed);
         self.shared.hub.tardy().connected(peer, self.shared.mono());
         self.shared.life.dismissed.store(false, Relaxed);
         let _ = self.shared.life.barred_by.compare_exchange(peer.0, 0, Relaxed, Relaxed);
@@ -429,6 +442,10 @@ impl Inbound for NodeInbound {
         if !self.shared.life.dismissed.swap(true, Relaxed) {
             tracing::error!(%peer, "a peer says that {DISMISSED}");
         }
+    }
+
+    fn doubled(&self) {
+        self.shared.life.doubled.store(true, Relaxed);
     }
 
     fn dialled(&self, hello: &Hello, mut address: SocketAddr) {

@@ -73,7 +73,7 @@ pub(super) async fn ask(
 ) -> Result<(), Trouble> {
     let again = |error: &dyn std::fmt::Display| Trouble::Again(error.to_string());
     let client = Client::new(address, identity, None, None).map_err(|error| again(&error))?;
-    let client = client.of_disk(birthplace.info.incarnation);
+    let client = client.of_disk(birthplace.info.incarnation).of_boot(birthplace.boot);
     let question = async |request: AdminRequest| -> Result<AdminResponse, Trouble> {
         let answer = client.request(codec::encode(&request), PATIENCE).await;
         let answer = answer.map_err(|error| match &error {

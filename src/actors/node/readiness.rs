@@ -205,6 +205,9 @@ pub(super) fn judge(
         let mut readiness = locked(&doorkeeper).judge(&seen);
         if shared.is_dismissed() {
             readiness.reasons = vec![DISMISSED.into()];
+        } else if connected.is_empty() && shared.life.doubled.load(Relaxed) {
+            readiness.reasons = vec!["it is refused: another process with its id runs".into()];
+            readiness.notes.clear();
         }
         let leaderless = boards.iter().filter(|(_, board)| board.leader().is_none());
         readiness.groups_without_leader = leaderless.map(|(group, _)| *group).collect();

@@ -176,6 +176,7 @@ async fn start(
         shared: shared.clone(),
         home: home.clone(),
         info: info.clone(),
+        boot,
         founders: settings.cluster.keys().copied().collect(),
         log: threads.log.clone(),
         host: OnceLock::new(),

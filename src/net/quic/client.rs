@@ -156,6 +156,13 @@ impl Client {
         self
     }
 
+    /// The same, and which process it is.
+    #[must_use]
+    pub fn of_boot(mut self, boot: BootId) -> Self {
+        self.me.boot = boot;
+        self
+    }
+
     /// Where it asks.
     #[must_use]
     pub fn address(&self) -> &str {

@@ -359,6 +359,10 @@ fn hand_over(shared: &Shared, greeted: Greeted) -> Result<(), CloseReason> {
         handle.whereabouts().see(&greeted);
         let text = "the lower id dials, and that is this node";
         close(&greeted.connection, &CloseReason::new(CloseCode::Closing, text));
+        // It may take over from the process that is connected, as by a dial. Full: it knocks again.
+        if handle.is_connected() {
+            let _ = accepted.try_send(greeted);
+        }
         return Ok(());
     }
     accepted.try_send(greeted).map_err(|error| match error {

@@ -305,7 +305,7 @@ fn check(
     }
     same_cluster(hello.cluster, me.cluster())?;
     if let Some(inbound) = inbound {
-        inbound.admit(hello)?;
+        inbound.admit(hello, connection.remote_address())?;
     }
     Ok(version)
 }

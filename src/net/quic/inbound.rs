@@ -26,7 +26,7 @@ pub trait Inbound: Send + Sync + 'static {
     ///
     /// # Errors
     /// The refusal, which the other side is told.
-    fn admit(&self, hello: &Hello) -> Result<(), CloseReason>;
+    fn admit(&self, hello: &Hello, from: SocketAddr) -> Result<(), CloseReason>;
 
     /// How far this node's disk and that of a peer have come, for the hello to it.
     fn ages(&self, _peer: NodeId) -> Memory {
@@ -34,7 +34,7 @@ pub trait Inbound: Send + Sync + 'static {
     }
 
     /// A connection to a peer stands; frames may be sent.
-    fn connected(&self, peer: NodeId, hello: &Hello, version: u16);
+    fn connected(&self, peer: NodeId, hello: &Hello, from: SocketAddr);
 
     /// Frames that arrived together; those of the control lane one by one.
     fn frames(&self, from: NodeId, lane: Lane, frames: Vec<Bytes>);
@@ -47,6 +47,9 @@ pub trait Inbound: Send + Sync + 'static {
 
     /// A peer says that this node, or its disk, belongs to the cluster no more; perhaps that it is barred for ever.
     fn dismissed(&self, _peer: NodeId, _is_barred: bool) {}
+
+    /// A peer says that another process of this node is connected to it.
+    fn doubled(&self) {}
 
     /// A node that is no peer of this one has dialled it from there, and is refused.
     fn dialled(&self, _hello: &Hello, _address: SocketAddr) {}

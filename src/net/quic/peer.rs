@@ -184,7 +184,7 @@ impl PeerHandle {
 pub(super) struct PeerTask {
     pub(super) common: Arc<Common>,
     pub(super) handle: PeerHandle,
-    /// Connections that the peer has opened.
+    /// Connections that the peer has opened, and its knocks.
     pub(super) accepted: mpsc::Receiver<Greeted>,
     /// Becomes `Some` when the peer is removed or the endpoint stops.
     pub(super) stop: watch::Receiver<Option<CloseReason>>,
@@ -224,13 +224,16 @@ impl PeerTask {
         }
     }
 
-    /// Dials until there is a connection, or knocks while it waits for one; `None`: stop.
-    async fn obtain(&mut self, redial: &mut Redial) -> Option<Greeted> {
-        let mut stop = self.stop.clone();
-        let dials = match self.common.me.role {
+    fn dials(&self) -> bool {
+        match self.common.me.role {
             Role::Node(me) => me < self.handle.id(),
             Role::Admin | Role::Client => true,
-        };
+        }
+    }
+
+    /// Dials until there is a connection, or knocks while it waits for one; `None`: stop.
+    async fn obtain(&mut self, redial: &mut Redial) -> Option<Greeted> {
+        let (mut stop, dials) = (self.stop.clone(), self.dials());
         let dialed = async {
             loop {
                 match dials {
@@ -238,13 +241,15 @@ impl PeerTask {
                     false => tokio::time::sleep(KNOCK).await,
                 }
                 let outcome = self.handle.whereabouts().reach(&self.common, self.handle.id()).await;
-                if let Err(GreetError::RefusedByPeer(refusal)) = &outcome
-                    && (dials || is_dismissal(refusal))
-                {
-                    refused_by_peer(&self.common, self.handle.id(), refusal);
+                let mut is_doubled = false;
+                if let Err(GreetError::RefusedByPeer(refusal)) = &outcome {
+                    is_doubled = refusal.code == CloseCode::Doubled;
+                    if dials || is_doubled || is_dismissal(refusal) {
+                        refused_by_peer(&self.common, self.handle.id(), refusal);
+                    }
                 }
                 match outcome {
-                    _ if !dials => {}
+                    _ if !dials && !is_doubled => {}
                     Ok(greeted) => return greeted,
                     Err(error) => {
                         self.common.stats.dials_failed.one();
@@ -273,7 +278,7 @@ impl PeerTask {
         queues.connected.store(true, Ordering::Relaxed);
         common.stats.connected.one();
         tracing::info!(peer = %id, address = %connection.remote_address(), "connected to peer");
-        common.inbound.connected(id, &greeted.hello, greeted.version);
+        common.inbound.connected(id, &greeted.hello, connection.remote_address());
 
         let mut lanes = JoinSet::new();
         for lane in Lane::ALL {
@@ -347,6 +352,13 @@ impl PeerTask {
                 Some(other) = self.accepted.recv() => {
                     let same_process = other.hello.boot == greeted.hello.boot;
                     let refusal = CloseReason::new(CloseCode::Replaced, "a newer connection took over");
+                    if self.dials() {
+                        if same_process {
+                            continue;
+                        }
+                        close(connection, &refusal);
+                        return End::Lost("another process of the peer has knocked".into());
+                    }
                     if same_process && other.dial < greeted.dial {
                         close(&other.connection, &refusal);
                         continue;
@@ -394,6 +406,8 @@ fn refused_by_peer(common: &Common, peer: NodeId, refusal: &CloseReason) {
     common.stats.refused_by_peer.one();
     if is_dismissal(refusal) {
         common.inbound.dismissed(peer, refusal.code == CloseCode::Barred);
+    } else if refusal.code == CloseCode::Doubled {
+        common.inbound.doubled();
     }
 }
 

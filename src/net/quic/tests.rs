@@ -79,7 +79,7 @@ impl Sink {
 }
 
 impl Inbound for Sink {
-    fn admit(&self, hello: &Hello) -> Result<(), CloseReason> {
+    fn admit(&self, hello: &Hello, _: SocketAddr) -> Result<(), CloseReason> {
         match self.incarnation {
             Some(known) if matches!(hello.from, Role::Node(_)) && hello.incarnation != known => {
                 Err(CloseReason::new(CloseCode::Incarnation, format!("known as {known}")))
@@ -95,8 +95,8 @@ impl Inbound for Sink {
         self.events.lock().unwrap().push(format!("dismissed by {peer}"));
     }
 
-    fn connected(&self, peer: NodeId, hello: &Hello, version: u16) {
-        assert_eq!((hello.from, version), (Role::Node(peer), PROTOCOL_NEWEST));
+    fn connected(&self, peer: NodeId, hello: &Hello, _: SocketAddr) {
+        assert_eq!((hello.from, hello.newest), (Role::Node(peer), PROTOCOL_NEWEST));
         self.events.lock().unwrap().push(format!("+{peer}"));
     }
 

@@ -60,6 +60,8 @@ codes! {
     Removed = 13, "removed";
     /// The sender failed inside.
     Internal = 14, "internal";
+    /// Another process of this node is connected.
+    Doubled = 15, "doubled";
 }
 
 impl CloseCode {

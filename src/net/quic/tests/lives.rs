@@ -126,6 +126,15 @@ async fn a_peer_whose_name_leads_elsewhere_or_nowhere_is_found_where_it_knocks()
 }
 
 #[tokio::test]
+async fn a_process_that_knocks_and_is_admitted_takes_over() {
+    let Pair { ca, one, two: _first, .. } = pair([Arc::default(), Arc::default()]).await;
+    let second = bind(&ca.node(2), &Arc::default());
+    let to_one = second.peer(NodeId(1), address(&one));
+    one.peer(NodeId(2), address(&second));
+    until("it is dialed", || to_one.is_connected()).await;
+}
+
+#[tokio::test]
 async fn a_new_disk_is_dialed_where_it_knocks_and_who_is_barred_hears_so() {
     let ca = Authority::new();
     let sinks =
