@@ -5,11 +5,11 @@
 //! that had one before. A disk that took the place of another bars that one for ever: such pairs of node and
 //! disk stand in [`Table::barred`].
 
-use crate::ids::{BootId, Incarnation, NodeId};
+use crate::actors::doubles::Process;
+use crate::ids::{Incarnation, NodeId};
 use crate::shard::Table;
 use crate::time::MonoMillis;
 use std::collections::BTreeMap;
-use std::net::SocketAddr;
 use std::sync::RwLock;
 use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 
@@ -44,27 +44,6 @@ impl Kinship {
     #[must_use]
     pub fn counts(self) -> bool {
         matches!(self, Self::Unknown | Self::Peer)
-    }
-}
-
-/// One that says to be a node.
-#[derive(Clone, Copy, Debug)]
-pub struct Process {
-    /// 0: it does not tell, as some requests do not.
-    pub disk: Incarnation,
-    /// Likewise.
-    pub boot: BootId,
-    /// From where it speaks; `None`: it is this one.
-    pub address: Option<SocketAddr>,
-}
-
-impl Process {
-    /// Whether another may run beside this one. At the same address it cannot: it comes after it.
-    #[must_use]
-    pub fn is_doubled_by(self, other: Self) -> bool {
-        let is_other = ![self.disk, Incarnation(0)].contains(&other.disk)
-            || ![self.boot, BootId(0)].contains(&other.boot);
-        is_other && other.address != self.address
     }
 }
 
@@ -111,24 +90,5 @@ impl Links {
     pub fn all(&self) -> BTreeMap<NodeId, Incarnation> {
         let all = self.processes.read().expect("no panic while held");
         all.iter().map(|(peer, (process, _))| (*peer, process.disk)).collect()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_double_is_another_process_at_another_address() {
-        let process = |disk, boot, port: u16| Process {
-            disk: Incarnation(disk),
-            boot: BootId(boot),
-            address: Some(([127, 0, 0, 1], port).into()),
-        };
-        let doubles =
-            |(disk, boot, port)| process(1, 1, 1).is_doubled_by(process(disk, boot, port));
-        assert!([(1, 2, 2), (2, 2, 2), (2, 0, 2)].into_iter().all(doubles));
-        // Restarted, wiped, and three kinds of its own requests.
-        assert!(![(1, 2, 1), (2, 2, 1), (1, 1, 2), (1, 0, 2), (0, 0, 2)].into_iter().any(doubles));
     }
 }

@@ -24,6 +24,7 @@ mod cycles;
 mod dates;
 mod detours;
 mod doors;
+pub mod doubles;
 mod ear;
 mod feeds;
 mod gc;

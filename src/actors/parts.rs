@@ -2,6 +2,7 @@
 
 use crate::actors::detours::Detours;
 use crate::actors::doors::Doors;
+use crate::actors::doubles::Refusals;
 use crate::actors::group::event::Fullness;
 use crate::actors::guesses::Guesses;
 use crate::actors::hints::Hints;
@@ -44,8 +45,8 @@ pub struct Life {
     /// Since the last connection was made, a peer has said that this node was removed. Written by the endpoint's
     /// thread.
     pub(super) dismissed: AtomicBool,
-    /// The same, that another process of this node runs.
-    pub(super) doubled: AtomicBool,
+    /// Since then, peers have said that another process of this node runs. Written by whoever was refused.
+    pub(super) doubled: Mutex<Refusals>,
     /// The last peer that has said that this node is barred for ever, unless it has connected since; else 0. Written by
     /// the same.
     pub(super) barred_by: AtomicU32,

@@ -166,6 +166,7 @@ fn a_new_machine_takes_the_place_of_a_node_only_when_that_has_stopped() {
         let disk = cluster.status().node(node).disk.clone();
         let newcomer = Newcomer::start(&cluster, node);
         eventually("it is refused", || newcomer.log().contains("runs already"));
+        assert!(newcomer.readiness().contains("another process with its id runs"));
         assert_eq!(cluster.status().node(node).disk, disk);
         assert_eq!(cluster.client(node).line("DBSIZE").integer(), 50);
 
@@ -194,7 +195,7 @@ fn a_copy_of_a_node_that_runs_is_kept_out() {
         );
         cluster.revive(node);
         cluster.wait_until_whole(LIMIT);
-        let copy = Newcomer::start(&cluster, node);
+        let mut copy = Newcomer::start(&cluster, node);
         for refused in ["does not know this node's new address", "cannot reach the peer"] {
             let is_told = |line: &str| line.contains(refused) && line.contains("runs already");
             eventually(refused, || copy.log().lines().any(is_told));
@@ -202,6 +203,10 @@ fn a_copy_of_a_node_that_runs_is_kept_out() {
         assert!(!cluster.node_logs().contains("old copy"));
         assert!(!cluster.client(2).line("CLUSTER NODES").text().contains(&copy.plain()));
         write(&cluster, node, 50..100);
+        if node == 3 {
+            let ended = outside::finish(copy.child.take().expect("it runs"), "the copy", LIMIT);
+            assert!(!ended.status.success() && copy.log().contains("does not take this process"));
+        }
     }
 }
 

@@ -13,6 +13,7 @@ use crate::nodes::Nodes;
 use crate::outside;
 use crate::port::{self, Ports};
 use crate::resp::Client;
+use crate::web::curl;
 
 /// For whatever has to wait for an election or for data, on a busy machine.
 pub(crate) const LIMIT: Duration = Duration::from_secs(60);
@@ -86,6 +87,11 @@ impl Newcomer {
 
     pub(crate) fn client(&self) -> Client {
         Client::connect(&self.plain()).expect("it accepts connections")
+    }
+
+    /// What `/readyz` says.
+    pub(crate) fn readiness(&self) -> String {
+        curl(&format!("http://127.0.0.1:{}/readyz", self.ports.http), &[]).1.to_string()
     }
 
     pub(crate) fn log(&self) -> String {

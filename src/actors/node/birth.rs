@@ -11,6 +11,7 @@ use crate::actors::shared::Shared;
 use crate::actors::threads::LogHandle;
 use crate::ids::{BootId, ClusterId, NodeId, TableVersion};
 use crate::limits;
+use crate::lock::locked;
 use crate::net::message::{Identity, PeerMessage};
 use crate::shard::{Founder, InitPlan, NodeInfo, ReplicatedLimits, Table};
 use crate::store::home::Home;
@@ -18,7 +19,7 @@ use actix::Addr;
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 
 /// How long a founder may take to answer.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -31,6 +32,8 @@ pub(super) struct Birthplace {
     pub(super) home: Arc<Home>,
     pub(super) info: NodeInfo,
     pub(super) boot: BootId,
+    /// Ends the node, with a reason.
+    pub(super) fatal: mpsc::UnboundedSender<String>,
     /// The nodes that are to found the cluster, this one among them.
     pub(super) founders: Vec<NodeId>,
     pub(super) log: LogHandle,
@@ -45,6 +48,15 @@ pub(super) struct Birthplace {
 impl Birthplace {
     pub(super) fn plan(&self) -> Option<InitPlan> {
         self.home.plan().cloned()
+    }
+
+    /// A node says that another process of this one is connected to it.
+    pub(super) fn refused_as_double(&self, why: &str) {
+        let is_alone = self.shared.peers.connected().is_empty();
+        if is_alone && locked(&self.shared.life.doubled).hear(self.shared.mono()) {
+            // Nobody listening: the node is stopping already.
+            let _ = self.fatal.send(format!("the cluster does not take this process: {why}"));
+        }
     }
 
     /// Who this node is.

@@ -5,9 +5,10 @@ use super::birth::Birthplace;
 use crate::actors::accounting;
 use crate::actors::bridging;
 use crate::actors::detours;
+use crate::actors::doubles::{Process, Refusals};
 use crate::actors::group::event::{Event, ReplyTo};
 use crate::actors::group::message::GroupMessage;
-use crate::actors::identity::{Kinship, Process};
+use crate::actors::identity::Kinship;
 use crate::actors::mailbox::Undelivered;
 use crate::actors::metrics;
 use crate::actors::notices;
@@ -23,6 +24,7 @@ use crate::actors::tallies::Counter;
 use crate::age::Memory;
 use crate::codec;
 use crate::ids::{Era, GroupId, Incarnation, NodeId};
+use crate::lock::locked;
 use crate::net::message::{
     Answer, DISMISSED, GroupMessages, OfClients, Outcome, PeerMessage, Pulse, RaftFrame, Refusal,
     SnapshotFrame, Unit, Witness,
@@ -317,13 +319,12 @@ impl NodeInbound {
         let (disk, boot) = (self.birthplace.info.incarnation, self.birthplace.boot);
         let own = (node == self.shared.node).then_some(Process { disk, boot, address: None });
         let first = own.or_else(|| self.shared.peers.links.process(node));
-        let is_well = |first: &Process| self.shared.kinship(node, first.disk) == Kinship::Peer;
-        if !first.filter(is_well).is_some_and(|first| first.is_doubled_by(other)) {
-            return Ok(());
-        }
+        let first = first.filter(|first| self.shared.kinship(node, first.disk).counts());
+        let Some(first) = first.filter(|first| first.is_doubled_by(other)) else { return Ok(()) };
+        let place = first.address.map_or_else(|| "here".into(), |address| format!("at {address}"));
         let text = format!(
-            "{node} runs already, unless it has ended in the last seconds. Give a further node an id of its own, \
-             and keep copies away from this cluster: this one takes the place of {node} when that stops"
+            "{node} runs already, {place}, unless it has just ended. Give a further node an id of its own, and keep \
+             copies of data directories away from this cluster"
         );
         Err(CloseReason::new(CloseCode::Doubled, text))
     }
@@ -381,7 +382,7 @@ impl Inbound for NodeInbound {
 
     fn connected(&self, peer: NodeId, hello: &Hello, from: SocketAddr) {
         self.shared.peers.links.opened(peer, process(hello, from), self.shared.mono());
-        self.shared.life.doubled.store(false, Relaxed);
+        *locked(&self.shared.life.doubled) = Refusals::default();
         self.shared.hub.tardy().connected(peer, self.shared.mono());
         self.shared.life.dismissed.store(false, Relaxed);
         let _ = self.shared.life.barred_by.compare_exchange(peer.0, 0, Relaxed, Relaxed);
@@ -444,8 +445,8 @@ impl Inbound for NodeInbound {
         }
     }
 
-    fn doubled(&self) {
-        self.shared.life.doubled.store(true, Relaxed);
+    fn doubled(&self, why: &str) {
+        self.birthplace.refused_as_double(why);
     }
 
     fn dialled(&self, hello: &Hello, mut address: SocketAddr) {

@@ -16,19 +16,18 @@ use crate::net::wire::CloseCode;
 use crate::shard::{ConfigCommand, ConfigRefusal, ConfigReply};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 
 /// How long a node that is asked may take.
 const PATIENCE: Duration = Duration::from_secs(5);
 /// Between two questions.
 const AGAIN: Duration = Duration::from_millis(500);
 
-/// Asks until this node belongs to a cluster. What one that was `given` refuses for good is told to `fatal`.
+/// Asks until this node belongs to a cluster. What one that was `given` refuses for good ends the node.
 pub(super) async fn join(
     birthplace: Arc<Birthplace>,
     identity: watch::Receiver<Identity>,
     given: Vec<String>,
-    fatal: mpsc::UnboundedSender<String>,
 ) {
     let mut told = String::new();
     let mut addresses = given.iter().cycle();
@@ -43,8 +42,9 @@ pub(super) async fn join(
             Ok(()) => {}
             Err(Trouble::Final(why)) if !given.is_empty() => {
                 // Nobody listening: the node is stopping already.
-                let _ =
-                    fatal.send(format!("the cluster at {address} does not take this node: {why}"));
+                let _ = birthplace
+                    .fatal
+                    .send(format!("the cluster at {address} does not take this node: {why}"));
                 return;
             }
             Err(Trouble::Again(why) | Trouble::Final(why)) if why != told => {
@@ -73,12 +73,16 @@ pub(super) async fn ask(
 ) -> Result<(), Trouble> {
     let again = |error: &dyn std::fmt::Display| Trouble::Again(error.to_string());
     let client = Client::new(address, identity, None, None).map_err(|error| again(&error))?;
-    let client = client.of_disk(birthplace.info.incarnation).of_boot(birthplace.boot);
+    let client = client.of_process(birthplace.info.incarnation, birthplace.boot);
     let question = async |request: AdminRequest| -> Result<AdminResponse, Trouble> {
         let answer = client.request(codec::encode(&request), PATIENCE).await;
         let answer = answer.map_err(|error| match &error {
             RequestError::Refused { refusal, .. } if refusal.code == CloseCode::Barred => {
                 Trouble::Final(refusal.to_string())
+            }
+            RequestError::Refused { refusal, .. } if refusal.code == CloseCode::Doubled => {
+                birthplace.refused_as_double(&refusal.text);
+                again(&error)
             }
             _ => again(&error),
         })?;

@@ -205,7 +205,7 @@ pub(super) fn judge(
         let mut readiness = locked(&doorkeeper).judge(&seen);
         if shared.is_dismissed() {
             readiness.reasons = vec![DISMISSED.into()];
-        } else if connected.is_empty() && shared.life.doubled.load(Relaxed) {
+        } else if locked(&shared.life.doubled).go_on(now) {
             readiness.reasons = vec!["it is refused: another process with its id runs".into()];
             readiness.notes.clear();
         }

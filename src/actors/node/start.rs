@@ -177,6 +177,7 @@ async fn start(
         home: home.clone(),
         info: info.clone(),
         boot,
+        fatal,
         founders: settings.cluster.keys().copied().collect(),
         log: threads.log.clone(),
         host: OnceLock::new(),
@@ -246,7 +247,7 @@ async fn start(
     let peers = settings.cluster.iter().filter(|(peer, _)| **peer != node);
     let given = peers.map(|(_, address)| address.clone()).collect();
     actix_rt::spawn(address::tell(birthplace.clone(), identity.clone(), given));
-    actix_rt::spawn(join(birthplace, identity, settings.join, fatal));
+    actix_rt::spawn(join(birthplace, identity, settings.join));
     GcWorker::start_here(GcSeed {
         shared: shared.clone(),
         apply: threads.apply.clone(),

@@ -94,8 +94,8 @@ impl Local for ThisNode {
     fn client(&self, node: NodeId, address: &str) -> Result<Client, String> {
         let cluster = self.table().map(|table| table.cluster);
         let client = Client::new(address, &self.identity.borrow(), Some(node), cluster);
-        let disk = self.admin.birthplace.info.incarnation;
-        client.map(|client| client.of_disk(disk)).map_err(|error| error.to_string())
+        let (disk, boot) = (self.admin.birthplace.info.incarnation, self.admin.birthplace.boot);
+        client.map(|client| client.of_process(disk, boot)).map_err(|error| error.to_string())
     }
 
     fn ask(

@@ -2,7 +2,7 @@
 
 use crate::answer::say;
 use clap::parser::ValueSource;
-use clap::{Arg, ArgMatches, Args};
+use clap::{ArgMatches, Args};
 use std::path::PathBuf;
 
 /// What may stand before or behind the command.
@@ -35,12 +35,6 @@ pub(crate) struct Global {
     /// How long the command may take (scan, watch …: each request). 10, with --wait 600.
     #[arg(long, global = true, value_name = "SECONDS")]
     pub(crate) timeout: Option<f64>,
-}
-
-/// An empty variable counts as not set. But without its endpoint a script would go to another cluster.
-pub(crate) fn pass_over_if_empty(argument: Arg) -> Arg {
-    let is_empty = argument.get_env().and_then(std::env::var_os).is_some_and(|it| it.is_empty());
-    if is_empty && argument.get_id() != "endpoint" { argument.env(None) } else { argument }
 }
 
 /// Who types `--dir` means that cluster, and may have forgotten what the shell has set.

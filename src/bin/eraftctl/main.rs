@@ -60,7 +60,7 @@ const WAITING: Duration = Duration::from_secs(600);
 const GRACE: Duration = Duration::from_millis(300);
 
 fn main() -> ExitCode {
-    let matches = Arguments::command().mut_args(global::pass_over_if_empty).get_matches();
+    let matches = Arguments::command().get_matches();
     let arguments = Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit());
     global::warn_of_unused_dir(&matches);
     let trouble_code = if changes_table(&arguments.command) { 1 } else { 2 };

@@ -57,8 +57,8 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let command =
-        Arguments::command().mut_subcommands(|it| it.mut_args(config::pass_over_if_empty));
+    let command = Arguments::command().mut_args(config::pass_over_if_empty);
+    let command = command.mut_subcommands(|it| it.mut_args(config::pass_over_if_empty));
     let arguments = Arguments::from_arg_matches(&command.get_matches());
     let arguments = arguments.unwrap_or_else(|error| error.exit());
     let filter = arguments.log.as_deref().unwrap_or(log::DEFAULT);

@@ -149,17 +149,10 @@ impl Client {
         })
     }
 
-    /// The same, of a node that tells which disk it has.
+    /// The same, of a node that tells which disk it has, and which process it is.
     #[must_use]
-    pub fn of_disk(mut self, disk: Incarnation) -> Self {
-        self.me.incarnation = disk;
-        self
-    }
-
-    /// The same, and which process it is.
-    #[must_use]
-    pub fn of_boot(mut self, boot: BootId) -> Self {
-        self.me.boot = boot;
+    pub fn of_process(mut self, disk: Incarnation, boot: BootId) -> Self {
+        (self.me.incarnation, self.me.boot) = (disk, boot);
         self
     }
 

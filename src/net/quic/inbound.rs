@@ -49,7 +49,7 @@ pub trait Inbound: Send + Sync + 'static {
     fn dismissed(&self, _peer: NodeId, _is_barred: bool) {}
 
     /// A peer says that another process of this node is connected to it.
-    fn doubled(&self) {}
+    fn doubled(&self, _why: &str) {}
 
     /// A node that is no peer of this one has dialled it from there, and is refused.
     fn dialled(&self, _hello: &Hello, _address: SocketAddr) {}

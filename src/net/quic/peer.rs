@@ -11,7 +11,8 @@
 //!
 //! Names may lag behind addresses, or not be resolved at all. So the lower id also dials where it last saw
 //! the other, and the higher one, when it has waited for a while, *knocks*: it dials only to be seen, and
-//! to hear if it was removed. The addresses are in `whereabouts`.
+//! to hear if it was removed. The addresses are in `whereabouts`. A knock of another process than the one that is
+//! connected ends that connection. Neither a knock nor a dial gets so far if the node does not admit it.
 
 use super::bypass::{Bypass, Wait};
 use super::common::Common;
@@ -267,6 +268,8 @@ impl PeerTask {
 
     /// Runs one connection to its end.
     async fn serve(&mut self, greeted: Greeted) -> End {
+        // Knocks from before say nothing of this connection.
+        while self.dials() && self.accepted.try_recv().is_ok() {}
         let id = self.handle.id();
         let (common, queues) = (self.common.clone(), self.handle.queues.clone());
         let connection = greeted.connection.clone();
@@ -407,7 +410,7 @@ fn refused_by_peer(common: &Common, peer: NodeId, refusal: &CloseReason) {
     if is_dismissal(refusal) {
         common.inbound.dismissed(peer, refusal.code == CloseCode::Barred);
     } else if refusal.code == CloseCode::Doubled {
-        common.inbound.doubled();
+        common.inbound.doubled(&refusal.text);
     }
 }
 

@@ -126,7 +126,7 @@ async fn a_peer_whose_name_leads_elsewhere_or_nowhere_is_found_where_it_knocks()
 }
 
 #[tokio::test]
-async fn a_process_that_knocks_and_is_admitted_takes_over() {
+async fn the_knock_of_another_process_ends_the_connection_to_the_first() {
     let Pair { ca, one, two: _first, .. } = pair([Arc::default(), Arc::default()]).await;
     let second = bind(&ca.node(2), &Arc::default());
     let to_one = second.peer(NodeId(1), address(&one));
@@ -135,7 +135,7 @@ async fn a_process_that_knocks_and_is_admitted_takes_over() {
 }
 
 #[tokio::test]
-async fn a_new_disk_is_dialed_where_it_knocks_and_who_is_barred_hears_so() {
+async fn who_knocks_is_dialed_there_and_who_is_barred_hears_so() {
     let ca = Authority::new();
     let sinks =
         [Arc::new(Sink { barred: Some(Incarnation(3)), ..Sink::default() }), Arc::default()];
