@@ -96,7 +96,7 @@ impl Inbound for Sink {
     }
 
     fn connected(&self, peer: NodeId, hello: &Hello, _: SocketAddr) {
-        assert_eq!((hello.from, hello.newest), (Role::Node(peer), PROTOCOL_NEWEST));
+        assert_eq!(hello.from, Role::Node(peer));
         self.events.lock().unwrap().push(format!("+{peer}"));
     }
 
@@ -186,6 +186,7 @@ async fn pair(sinks: [Arc<Sink>; 2]) -> Pair {
     let to_two = one.peer(NodeId(2), address(&two));
     let to_one = two.peer(NodeId(1), address(&one));
     until("the pair connects", || to_two.is_connected() && to_one.is_connected()).await;
+    assert_eq!([to_two.protocol(), to_one.protocol()], [Some(PROTOCOL_NEWEST); 2]);
     Pair { ca, one, two, to_two, to_one, sinks }
 }
 
