@@ -8,7 +8,7 @@ use serde_json::json;
 use crate::cluster::Cluster;
 use crate::gate;
 use crate::membership::{everything_is_there, write};
-use crate::newcomer::{LIMIT, Newcomer, asked, asked_at, ran, wait_for_nodes};
+use crate::newcomer::{LIMIT, Newcomer, asked, asked_at, ran, wait_for_nodes, wait_until_well};
 use crate::outside;
 use crate::resp::Client;
 use crate::talk::{eventually, says};
@@ -212,11 +212,7 @@ fn the_only_founder_finds_its_grown_cluster_with_an_empty_disk() {
     cluster.kill(1);
     std::fs::remove_dir_all(cluster.folder.join("node-1").join("data")).expect("it can be removed");
     cluster.revive(1);
-    let deadline = Instant::now() + LIMIT;
-    while !asked(&cluster, &["status", "--check"]).status.success() {
-        assert!(Instant::now() < deadline, "it is never well\n{}", cluster.node_logs());
-        std::thread::sleep(Duration::from_millis(100));
-    }
+    wait_until_well(&cluster);
     everything_is_there(&cluster, 1, "w", 50);
 }
 

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use crate::chance::Chance;
 use crate::cluster::Cluster;
 use crate::ctl;
-use crate::newcomer::{Newcomer, asked};
+use crate::newcomer::{Newcomer, ran, wait_until_well};
 use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::reply::Reply;
@@ -171,11 +171,7 @@ fn a_new_machine_takes_the_place_of_a_node_only_when_that_has_stopped() {
         assert_eq!(cluster.client(node).line("DBSIZE").integer(), 50);
 
         cluster.kill(node);
-        let deadline = Instant::now() + LIMIT;
-        while !asked(&cluster, &["status", "--check"]).status.success() {
-            assert!(Instant::now() < deadline, "it is never well\n{}", cluster.node_logs());
-            std::thread::sleep(Duration::from_millis(100));
-        }
+        wait_until_well(&cluster);
         assert_eq!(newcomer.client().line("DBSIZE").integer(), 50);
     }
 }
@@ -201,7 +197,8 @@ fn a_copy_of_a_node_that_runs_is_kept_out() {
             eventually(refused, || copy.log().lines().any(is_told));
         }
         assert!(!cluster.node_logs().contains("old copy"));
-        assert!(!cluster.client(2).line("CLUSTER NODES").text().contains(&copy.plain()));
+        let table = ran(&cluster, &["query"]).to_string();
+        assert!(table.contains(&cluster.plain(node)) && !table.contains(&copy.plain()), "{table}");
         write(&cluster, node, 50..100);
         if node == 3 {
             let ended = outside::finish(copy.child.take().expect("it runs"), "the copy", LIMIT);

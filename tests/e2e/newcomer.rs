@@ -147,3 +147,12 @@ pub(crate) fn wait_for_table(nodes: &Nodes, what: &str, holds: impl Fn(&Value) -
         std::thread::sleep(Duration::from_millis(100));
     }
 }
+
+/// Until `status --check` finds nothing wrong, on all nodes of the table.
+pub(crate) fn wait_until_well(nodes: &Nodes) {
+    let deadline = Instant::now() + LIMIT;
+    while !asked(nodes, &["status", "--check"]).status.success() {
+        assert!(Instant::now() < deadline, "it is never well\n{}", nodes.node_logs());
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}
