@@ -1,7 +1,8 @@
 //! Two processes that say to be the same node: one with a copied id, or on a copy of the data directory.
 //!
 //! Who is connected to the node's own disk refuses the second. That one would get in as soon as any link to the first
-//! is missing, as in every restart; so it does not wait for long.
+//! is missing, as in every restart; so it does not wait for long. `node/inbound.rs` refuses, `node/birth.rs` ends the
+//! refused process.
 
 use crate::ids::{BootId, Incarnation};
 use crate::time::MonoMillis;
@@ -24,7 +25,7 @@ pub struct Process {
 }
 
 impl Process {
-    /// Whether another may run beside this one. At the same address it cannot: it comes after it.
+    /// Whether that is a second process beside this one. At the same address it is none: it has come after it.
     #[must_use]
     pub fn is_doubled_by(self, other: Self) -> bool {
         let is_other = ![self.disk, Incarnation(0)].contains(&other.disk)

@@ -45,11 +45,11 @@ pub struct Life {
     /// Since the last connection was made, a peer has said that this node was removed. Written by the endpoint's
     /// thread.
     pub(super) dismissed: AtomicBool,
-    /// Since then, peers have said that another process of this node runs. Written by whoever was refused.
-    pub(super) doubled: Mutex<Refusals>,
     /// The last peer that has said that this node is barred for ever, unless it has connected since; else 0. Written by
     /// the same.
     pub(super) barred_by: AtomicU32,
+    /// Peers have said that another process of this node runs. Written by whoever was refused.
+    pub(super) doubled: Mutex<Refusals>,
     /// Seconds that the wall clock is said to be ahead, for tests. Written by the admin's side.
     pub shift: AtomicI64,
     /// See [`Life::dialler`]. Written by the endpoint's thread.

@@ -4,6 +4,7 @@
 //! a thread is a replica of that Redis ─► its dump ─► import
 //!                                     └► its commands ─► a spool ─► stream: rounds ─► carry ─► this cluster
 //! ```
+//! This file begins and ends it; `following` is the loop behind the dump.
 
 mod address;
 mod carry;
