@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use nix::sys::signal::Signal;
 use serde_json::json;
 
 use crate::cluster::Cluster;
@@ -10,6 +11,7 @@ use crate::gate;
 use crate::membership::{everything_is_there, write};
 use crate::newcomer::{LIMIT, Newcomer, asked, asked_at, ran, wait_for_nodes, wait_until_well};
 use crate::outside;
+use crate::process;
 use crate::resp::Client;
 use crate::talk::{eventually, says};
 use crate::web::post;
@@ -56,7 +58,10 @@ fn a_fourth_node_joins_takes_over_a_place_and_goes_for_good() {
 
     let mut listener = cluster.client(3);
     says(&mut listener, "SUBSCRIBE news", "subscribe");
+    // So it cannot be asked to close its ports first.
+    process::signal(cluster.process(3), Signal::SIGSTOP);
     ran(&cluster, &["--timeout", "60", "node", "remove", "3"]);
+    process::signal(cluster.process(3), Signal::SIGCONT);
     eventually("the removed node is not ready", || cluster.http_get(3, "/readyz").0 == 503);
     assert!(listener.read().is_err(), "it lets its clients go");
     says(&mut cluster.client(3), "GET k", "CLUSTERDOWN this node was removed");

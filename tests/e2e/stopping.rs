@@ -1,6 +1,7 @@
-//! What the clients of a node see when it is told to stop.
+//! What the clients of a node see when it is told to stop, or is removed.
 
 use crate::cluster::{Cluster, PROGRAM};
+use crate::newcomer::{asked, ran};
 use crate::resp::request;
 use crate::talk::{LIMIT, eventually, next, says, until};
 use crate::{gate, outside, process};
@@ -31,6 +32,38 @@ fn a_client_that_sends_without_a_pause_is_answered_all_that_is_done() {
     let done = cluster.client(1).line("GET n").text();
     assert_eq!(lines[lines.len() - 3..], ["*2", &format!(":{done}"), "+OK"]);
     assert!(!cluster.log_of(2).contains("cut off"), "{}", cluster.log_of(2));
+}
+
+#[test]
+fn the_clients_of_a_node_that_is_removed_get_all_that_they_have_popped() {
+    const JOBS: usize = 200;
+    let cluster = Cluster::start_wide(gate::half(), 4, 3);
+    ran(&cluster, &["--timeout", "60", "node", "drain", "4", "--wait"]);
+    // Neither of these removes it.
+    ran(&cluster, &["node", "remove", "4", "--dry-run"]);
+    let stale = asked(&cluster, &["node", "remove", "4", "--planned-on", "1"]);
+    assert_eq!(stale.status.code(), Some(2), "{}", outside::text(&stale));
+    let workers = [4; 16].map(|node| cluster.client(node)).map(|mut client| {
+        std::thread::spawn(move || {
+            let popped = std::iter::from_fn(|| client.try_command(&[b"BRPOP", b"q", b"0"]).ok());
+            popped.inspect(|reply| assert_eq!(reply.items().len(), 2, "{reply:?}")).count()
+        })
+    });
+    let (mut producer, mut pushed) = (cluster.client(1), 0);
+    let push = format!("LPUSH q{}", " job".repeat(JOBS));
+    let nodes = &*cluster;
+    std::thread::scope(|scope| {
+        let removal = scope.spawn(|| ran(nodes, &["--timeout", "60", "node", "remove", "4"]));
+        while !removal.is_finished() {
+            assert!(!producer.line(&push).is_error());
+            pushed += JOBS;
+        }
+    });
+    let popped: usize = workers.into_iter().map(|it| it.join().expect("no error")).sum();
+    assert!(popped > 0);
+    assert_eq!(producer.line("LLEN q").text(), (pushed - popped).to_string());
+    assert!(TcpStream::connect(cluster.plain(4)).is_err(), "its clients try another node");
+    assert!(!cluster.log_of(4).contains("cut off"), "{}", cluster.log_of(4));
 }
 
 #[test]

@@ -8,6 +8,7 @@ use super::meter::Meter;
 use super::recover::recover;
 use super::save::save;
 use super::settings::LogFilter;
+use super::stop::stop;
 use crate::actors::config;
 use crate::actors::group::event::Event;
 use crate::actors::group::message::GroupMessage;
@@ -87,6 +88,7 @@ impl Admin {
                 }
             }
             AdminRequest::Transfer { group, to } => self.transfer(group, to),
+            AdminRequest::Close { node } => self.close(node, &author).await,
             AdminRequest::Panic { group } => self.panic(group),
             AdminRequest::Shift { seconds } => self.shift(seconds),
             AdminRequest::Compared { group, .. }
@@ -141,6 +143,15 @@ impl Admin {
             tracing::info!(filter, %by, "the log filter was changed");
         }
         AdminResponse::Log(self.log_filter.get())
+    }
+
+    async fn close(&self, node: NodeId, by: &Author) -> AdminResponse {
+        if node != self.shared.node {
+            return AdminResponse::Failed(format!("this is {}, not {node}", self.shared.node));
+        }
+        tracing::info!(%by, "this node is about to be removed, and closes its Redis ports");
+        stop(&self.shared).await;
+        AdminResponse::Closed
     }
 
     fn transfer(&self, group: GroupId, to: NodeId) -> AdminResponse {

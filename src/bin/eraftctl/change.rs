@@ -7,10 +7,11 @@
 use crate::answer::{Answer, Trouble, print, print_json, say};
 use crate::can_stop;
 use crate::reach::{Endpoint, Reach, newest, refused};
+use crate::remove;
 use crate::wait;
 use crate::words::{Cancel, DrainNode, Group, How, Join, Leave, Move, Node, Plan, Rate};
 use eraft::client::Client;
-use eraft::ids::{GroupId, NodeId, TableVersion};
+use eraft::ids::{GroupId, TableVersion};
 use eraft::net::message::{AdminRequest, AdminResponse, NodeStatus};
 use eraft::report::goal::Goal;
 use eraft::report::plan::{Document, places_replicas, warnings};
@@ -19,16 +20,14 @@ use eraft::report::{absence, count};
 use eraft::shard::{ConfigCommand, ConfigRefusal, ConfigReply, NodeInfo, Pair, Table, stillborn};
 use serde_json::json;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, timeout, timeout_at};
 
-/// A group that has its majority has a leader within this time.
-const ELECTED: Duration = Duration::from_secs(3);
 /// Times that a change is planned anew.
 const PLANS_MAX: usize = 5;
 /// How long a dry run may count keys.
 const COUNT: Duration = Duration::from_secs(5);
 /// How long nodes are waited for to tell how they are: one may be dead.
-const SURVEY: Duration = Duration::from_secs(1);
+pub(crate) const SURVEY: Duration = Duration::from_secs(1);
 
 /// In the place of the version that a plan is made on, until it is made.
 const LATER: TableVersion = TableVersion(0);
@@ -121,7 +120,7 @@ pub(crate) async fn node(reach: &Reach, node: &Node) -> Result<Answer, Trouble> 
             let command = ConfigCommand::DrainNode { node: *node, undo: *undo, planned_on: LATER };
             run(reach, command, *how).await
         }
-        Node::Remove { node, plan } => remove(reach, *node, *plan).await,
+        Node::Remove { node, plan } => remove::run(reach, *node, *plan).await,
         Node::CanStop(asked) => can_stop::run(reach, asked).await,
     }
 }
@@ -155,33 +154,6 @@ async fn add(reach: &Reach, address: &str, dry_run: bool) -> Result<Answer, Trou
     run(reach, ConfigCommand::AddNode { node, info }, How { plan, wait: false }).await
 }
 
-/// The table says what should be; a node that still holds a replica would take it along.
-async fn remove(reach: &Reach, node: NodeId, plan: Plan) -> Result<Answer, Trouble> {
-    let table = newest(&reach.client().await?).await?;
-    let mut held = wait::held(reach, &table, node).await?;
-    // Just after a drain leads change hands, and a group counts until it has a leader again.
-    let patience = Instant::now() + ELECTED.min(reach.timeout / 2);
-    let is_wanted = table.groups.values().any(|group| group.replicas.contains(&node));
-    while !held.is_empty() && !is_wanted && Instant::now() < patience {
-        sleep(wait::LOOK).await;
-        let still = wait::held(reach, &table, node).await?;
-        held.retain(|group| still.contains(group));
-    }
-    if table.nodes.contains_key(&node) && !held.is_empty() {
-        let groups: Vec<String> = held.iter().map(ToString::to_string).collect();
-        let why = format!(
-            "node {} is still a member of {}; wait until it is empty (`eraftctl node drain {} --wait`). \
-             A group without a leader counts too: see `eraftctl status`",
-            node.0,
-            groups.join(", "),
-            node.0
-        );
-        return refused(reach, &why);
-    }
-    let command = ConfigCommand::RemoveNode { node, planned_on: LATER };
-    run(reach, command, How { plan, wait: false }).await
-}
-
 /// What became of a command that was sent.
 pub(crate) enum Sent {
     /// The table is at this version, and says what was asked for; `new` if it did not before.
@@ -193,7 +165,7 @@ pub(crate) enum Sent {
 }
 
 /// Plans, shows or sends, and waits.
-async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answer, Trouble> {
+pub(crate) async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answer, Trouble> {
     let deadline = reach.deadline;
     let client = reach.client().await?;
     let Plan { dry_run, planned_on } = how.plan;

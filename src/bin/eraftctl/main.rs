@@ -31,6 +31,7 @@ mod progress;
 mod query;
 mod reach;
 mod recover;
+mod remove;
 mod replica;
 mod restore;
 mod status;

@@ -172,7 +172,7 @@ pub(crate) enum Node {
     CanStop(CanStop),
     /// Empties a node: other nodes take over its replicas. It goes on serving until they have.
     Drain(DrainNode),
-    /// Removes an empty node for good; its id is never used again. Stop it first: its clients would lose replies.
+    /// Removes an empty node for good; its id is never used again. One that runs closes its Redis ports first.
     Remove {
         /// The node.
         #[arg(value_parser = |text: &str| node(text))]

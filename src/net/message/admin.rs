@@ -111,6 +111,11 @@ pub enum AdminRequest {
     Samples,
     /// What this node logs; with a filter, that from now on and until it ends.
     Log(Option<String>),
+    /// Before its removal: the node closes its Redis ports as at a stop, until its next start.
+    Close {
+        /// Who is meant: another one may have its address.
+        node: NodeId,
+    },
 }
 
 /// How a replica is to be backed up.
@@ -176,6 +181,8 @@ pub enum AdminResponse {
     Samples(Vec<Sample>),
     /// To `Log`: the filter in force.
     Log(String),
+    /// To `Close`: its clients are gone.
+    Closed,
 }
 
 /// A piece of a replica's backup.

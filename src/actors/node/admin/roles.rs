@@ -50,6 +50,7 @@ fn row(request: &AdminRequest) -> [Verdict; 3] {
         | Ask::Saved { .. }
         | Ask::Shift { .. }
         | Ask::Log(_)
+        | Ask::Close { .. }
         | Ask::Upgrade { .. }                     => [Yes,    NODE,       CLIENT],
         Ask::Change(change) => match change {
             Change::AddNode { node, .. }          => [Yes,    Only(*node), CLIENT],
@@ -127,6 +128,7 @@ mod tests {
         ("Vitals", "ano."),
         ("Samples", "ano."),
         ("Log", "a..."),
+        ("Close", "a..."),
     ];
     const CHANGES: &[(&str, &str)] = &[
         ("Init", "...."),
