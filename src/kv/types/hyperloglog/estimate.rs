@@ -29,14 +29,20 @@ fn murmur(bytes: &[u8]) -> u64 {
     folded(times(folded(hash)))
 }
 
-/// Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (2017), algorithm 6.
-pub(super) fn estimate(registers: &[u8]) -> u64 {
+/// How many registers hold each value of six bits.
+pub(super) type Histogram = [u32; 64];
+
+pub(super) fn histogram(registers: &[u8]) -> Histogram {
     // Neighbours are often equal, and each increment of one counter waits for the one before.
     let mut lanes = [[0_u32; 256]; 4];
     for four in registers.as_chunks::<4>().0 {
         lanes.iter_mut().zip(four).for_each(|(lane, value)| lane[usize::from(*value)] += 1);
     }
-    let histogram: [u32; 256] = std::array::from_fn(|at| lanes.iter().map(|lane| lane[at]).sum());
+    std::array::from_fn(|at| lanes.iter().map(|lane| lane[at]).sum())
+}
+
+/// Ertl, "New cardinality estimation algorithms for HyperLogLog sketches" (2017), algorithm 6.
+pub(super) fn estimate(histogram: &Histogram) -> u64 {
     let all = REGISTERS as f64;
     let share = |value: usize| f64::from(histogram[value]) / all;
     let full = all * tau(1.0 - share(REST_BITS + 1));

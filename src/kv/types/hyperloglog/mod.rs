@@ -11,7 +11,7 @@ use crate::kv::keys::{Keys, Run};
 use crate::kv::reply::{Reply, ReplyError};
 use crate::kv::spec::facts::{KeySpec, Spec, category, flag};
 use bytes::Bytes;
-use estimate::{REGISTERS, estimate, observed};
+use estimate::{REGISTERS, estimate, histogram, observed};
 use flag::{DENYOOM, FAST, READONLY, WRITE};
 use sketch::Sketch;
 
@@ -86,7 +86,11 @@ fn union(keys: &mut dyn Keys, names: &[Bytes]) -> Result<(Vec<u8>, bool), Fault>
 
 /// Redis caches the count in the string. Here that would turn a read into a write.
 fn pfcount(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {
-    Ok(count(estimate(&union(keys, &words[1..])?.0)))
+    let counts = match &words[1..] {
+        [name] => find(keys, name, MERGE_STEPS)?.unwrap_or_default().histogram()?,
+        names => histogram(&union(keys, names)?.0),
+    };
+    Ok(count(estimate(&counts)))
 }
 
 fn pfmerge(keys: &mut dyn Keys, words: &[Bytes]) -> Answer {

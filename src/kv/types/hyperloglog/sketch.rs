@@ -8,7 +8,7 @@
 //!         00llllll zeros │ 01llllll llllllll zeros │ 1vvvvvll others
 //! ```
 
-use super::estimate::REGISTERS;
+use super::estimate::{Histogram, REGISTERS, histogram};
 use crate::kv::reply::ReplyError;
 
 const HEADER_BYTES: usize = 16;
@@ -85,7 +85,7 @@ impl Sketch {
     }
 
     /// Raises each of these registers to what its own holds.
-    pub(super) fn merge_into(&self, mut registers: &mut [u8]) -> Result<(), ReplyError> {
+    pub(super) fn merge_into(&self, registers: &mut [u8]) -> Result<(), ReplyError> {
         if self.is_dense() {
             let threes = self.0[HEADER_BYTES..].as_chunks().0;
             for (four, [a, b, c]) in registers.as_chunks_mut::<4>().0.iter_mut().zip(threes) {
@@ -94,13 +94,34 @@ impl Sketch {
             }
             return Ok(());
         }
-        let mut at = HEADER_BYTES;
-        while let Some((run, next)) = self.run_at(at) {
-            let own = registers.split_off_mut(..run.length).ok_or_else(corrupted)?;
+        self.each_run(|first, run| {
+            let own = &mut registers[first..first + run.length];
             own.iter_mut().for_each(|value| *value = run.value.max(*value));
-            at = next;
+        })
+    }
+
+    /// That of a sparse one costs its runs alone.
+    pub(super) fn histogram(&self) -> Result<Histogram, ReplyError> {
+        if self.is_dense() {
+            let mut registers = vec![0; REGISTERS];
+            return self.merge_into(&mut registers).map(|()| histogram(&registers));
         }
-        if registers.is_empty() && at == self.0.len() { Ok(()) } else { Err(corrupted()) }
+        let mut counts = [0; _];
+        self.each_run(|_, run| counts[usize::from(run.value)] += run.length as u32)?;
+        Ok(counts)
+    }
+
+    /// Goes through the runs of a sparse one, each with its first register.
+    fn each_run(&self, mut take: impl FnMut(usize, Run)) -> Result<(), ReplyError> {
+        let (mut at, mut first) = (HEADER_BYTES, 0);
+        while let Some((run, next)) = self.run_at(at) {
+            if first + run.length > REGISTERS {
+                return Err(corrupted());
+            }
+            take(first, run);
+            (at, first) = (next, first + run.length);
+        }
+        if first == REGISTERS && at == self.0.len() { Ok(()) } else { Err(corrupted()) }
     }
 
     pub(super) fn make_dense(&mut self) -> Result<(), ReplyError> {
@@ -215,6 +236,7 @@ mod tests {
                 model[at] = value.max(model[at]);
             }
             assert_eq!(sketch.is_dense(), ends_dense);
+            assert_eq!(sketch.histogram(), Ok(histogram(&model)));
             let mut found = vec![0; REGISTERS];
             Sketch::read(&sketch.into_changed()).unwrap().merge_into(&mut found).unwrap();
             assert_eq!(found, model);
