@@ -45,7 +45,7 @@ impl UnixSocket {
 pub(crate) type Stream = Either<TcpStream, UnixStream>;
 
 /// One end of a connection. Shown as Redis does in CLIENT LIST.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum End {
     Tcp(SocketAddr),
     /// Clients of a Unix socket have no name, so both ends go by its path.

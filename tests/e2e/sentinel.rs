@@ -5,7 +5,8 @@ use crate::helpers::places;
 use crate::moves::ctl;
 use crate::resp::Client;
 use crate::talk::{LIMIT, next, says, until};
-use crate::{gate, outside};
+use crate::{gate, outside, port};
+use redis::sentinel::Sentinel;
 use std::process::Command;
 
 #[test]
@@ -60,6 +61,33 @@ fn a_node_that_is_removed_is_told_of_as_one_that_has_died() {
     ctl(&cluster, &["node", "remove", "4"]);
     let switch = format!("mymaster {} {}", cluster.plain(4), cluster.plain(2)).replace(':', " ");
     until("the switch is told", || next(&mut listener).contains(&switch).then_some(()));
+}
+
+#[test]
+fn redis_rs_finds_a_living_node_by_the_sentinel_ports() {
+    let permit = gate::half();
+    let first = port::one();
+    let cluster = Cluster::start_with(permit, &["--sentinel-port", &first.to_string()]);
+    let ports = [0, 1, 2].map(|above| format!("127.0.0.1:{}", first + above));
+    assert!(cluster.printed().contains(&format!("  sentinel {}\n", ports[2])));
+    let mut client = Client::connect(&ports[1]).expect("it listens");
+    says(&mut client, "ROLE", r#""sentinel", ["mymaster"]"#);
+    says(&mut client, "INFO server", "redis_mode:sentinel");
+    says(&mut client, "HELLO", r#""mode", "sentinel""#);
+    assert!(client.line("SENTINEL SENTINELS mymaster").items().is_empty());
+    says(&mut cluster.client(2), "ROLE", r#""master""#);
+
+    let urls = ports.iter().map(|address| format!("redis://{address}")).collect();
+    let mut sentinel = Sentinel::build(urls).expect("addresses");
+    let mut served_at = |node| {
+        let master = until("a master is found", || sentinel.master_for("mymaster", None).ok());
+        assert_eq!(master.get_connection_info().addr().to_string(), cluster.plain(node));
+        let mut connection = master.get_connection().expect("it listens");
+        redis::cmd("INCR").arg("visits").query::<u64>(&mut connection).expect("a count")
+    };
+    assert_eq!(served_at(1), 1);
+    cluster.kill(1);
+    assert_eq!(served_at(2), 2);
 }
 
 #[test]

@@ -23,7 +23,9 @@ pub struct NodeSettings {
     pub announce: [String; 4],
     /// The founders' QUIC addresses, this node's among them. None of a node that joins a cluster.
     pub cluster: BTreeMap<NodeId, String>,
-    /// Where the plain Redis port listens too.
+    /// Where the plain Redis port listens too, and says that it is a Sentinel.
+    pub redis_sentinel: Option<SocketAddr>,
+    /// Where else it listens.
     pub redis_socket: Option<UnixSocket>,
     /// A port for Redis Cluster clients who know the nodes by other addresses.
     pub published: Option<Published>,

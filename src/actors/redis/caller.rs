@@ -51,6 +51,21 @@ impl Caller {
         self.port.kind.is_cluster()
     }
 
+    pub(super) fn is_on_sentinel_port(&self) -> bool {
+        self.port.settings.sentinel.is_some_and(|address| self.entry.local == address.into())
+    }
+
+    /// What HELLO and INFO call the server that it has reached.
+    pub(super) fn server_mode(&self) -> &'static str {
+        if self.is_on_cluster_port() {
+            "cluster"
+        } else if self.is_on_sentinel_port() {
+            "sentinel"
+        } else {
+            "standalone"
+        }
+    }
+
     /// How far its commands travel.
     pub(super) fn mode(&self) -> Mode {
         self.port.kind.mode()

@@ -20,6 +20,8 @@ pub(crate) struct PortSettings {
     pub address: SocketAddr,
     /// Where else.
     pub socket: Option<UnixSocket>,
+    /// Where it listens as a Sentinel.
+    pub sentinel: Option<SocketAddr>,
     /// That of the default user, until the cluster is given one.
     pub password: Option<String>,
     /// TLS, if wanted.

@@ -3,6 +3,9 @@
 //! Every plain port speaks for the whole cluster, so nodes need not agree on a master: each names itself. Who answers
 //! lives, and a client need not wait until a death is noticed. A node that stops names another one; one that is cut
 //! off from the keys closes the connections of such clients, after which they ask the next.
+//!
+//! redis-rs asks ROLE first, of a Sentinel and of its master alike (`reconnect` in its `sentinel.rs`). So the plain port
+//! can listen at a second address, where it says `sentinel`.
 
 use super::caller::Caller;
 use super::standing;
@@ -57,6 +60,10 @@ pub(super) fn run(caller: &Caller, command: &SentinelCommand) -> Result<Reply, R
         }
         SentinelCommand::Sentinels(name) => {
             known(name)?;
+            // The table has only the plain ports of the others, which such a client would refuse.
+            if caller.is_on_sentinel_port() {
+                return Ok(Reply::Array(Vec::new()));
+            }
             let described = |node| nodes.described(node, nodes.id(node), "sentinel", Vec::new());
             Reply::Array(nodes.but(shared.node).map(described).map(Reply::Map).collect())
         }

@@ -165,7 +165,11 @@ pub(crate) enum Sent {
 }
 
 /// Plans, shows or sends, and waits.
-pub(crate) async fn run(reach: &Reach, mut command: ConfigCommand, how: How) -> Result<Answer, Trouble> {
+pub(crate) async fn run(
+    reach: &Reach,
+    mut command: ConfigCommand,
+    how: How,
+) -> Result<Answer, Trouble> {
     let deadline = reach.deadline;
     let client = reach.client().await?;
     let Plan { dry_run, planned_on } = how.plan;

@@ -39,6 +39,8 @@ pub(crate) struct Passed {
     pub(crate) http_changes: bool,
     /// `--redis-socket`, for the first node alone.
     pub(crate) redis_socket: Option<PathBuf>,
+    /// The port of the first node's `--redis-sentinel`; the others follow.
+    pub(crate) sentinel_port: Option<u16>,
     /// `--log`.
     pub(crate) log: String,
 }
@@ -47,6 +49,11 @@ impl Passed {
     /// The Unix socket on which this node serves.
     pub(crate) fn socket_of(&self, node: u32) -> Option<&Path> {
         self.redis_socket.as_deref().filter(|_| node == 1)
+    }
+
+    /// Where this node listens as a Sentinel.
+    pub(crate) fn sentinel_of(&self, node: u32) -> Option<String> {
+        self.sentinel_port.map(|first| format!("127.0.0.1:{}", u32::from(first) + node - 1))
     }
 }
 
@@ -201,6 +208,9 @@ fn spawn(dir: &Path, whole: &Plan, node: &DevNode, passed: &Passed) -> Result<Ch
     }
     if let Some(path) = passed.socket_of(node.id) {
         command.arg("--redis-socket").arg(path);
+    }
+    if let Some(address) = passed.sentinel_of(node.id) {
+        command.args(["--redis-sentinel", &address]);
     }
     command.spawn().map_err(|error| Trouble::file("start", &program, error))
 }

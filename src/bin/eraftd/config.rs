@@ -64,6 +64,11 @@ pub(crate) struct Config {
     #[arg(long, env = "ERAFT_REDIS_CLUSTER", value_name = "HOST:PORT")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) redis_cluster: Option<HostPort>,
+    /// Where to listen for clients that take only a server for a Sentinel that says it is one (redis-rs).
+    /// They are sent to --redis; other clients in Sentinel mode ask there.
+    #[arg(long, env = "ERAFT_REDIS_SENTINEL", value_name = "HOST:PORT")]
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(crate) redis_sentinel: Option<HostPort>,
     /// Serve the clients of --redis on this Unix socket too, without TLS; its folder must be there.
     #[arg(long, env = "ERAFT_REDIS_SOCKET", value_name = "FILE")]
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -241,6 +246,7 @@ macro_rules! each_setting {
             quic,
             redis,
             redis_cluster,
+            redis_sentinel,
             redis_socket,
             redis_socket_access,
             http,

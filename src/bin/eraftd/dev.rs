@@ -61,6 +61,9 @@ pub(crate) struct DevArguments {
     /// The first node serves Redis clients on this Unix socket too, for this user.
     #[arg(long, value_name = "FILE")]
     redis_socket: Option<PathBuf>,
+    /// The first Sentinel port, for clients that need one (see --redis-sentinel of `eraftd run`) [default: none].
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..=65_000))]
+    sentinel_port: Option<u16>,
     /// The first HTTP port.
     #[arg(long, default_value_t = 8080, value_name = "PORT")]
     http_port: u16,
@@ -155,7 +158,19 @@ fn prepare(arguments: DevArguments, log: &str) -> Result<Dev, Trouble> {
             (plan.groups, plan.replication, plan.born) = (before.groups, before.replication, true);
         }
     }
-    ports::check(&plan)?;
+    let passed = Passed {
+        debug_commands: arguments.debug_commands,
+        snapshot_rate: arguments.snapshot_rate,
+        lease_reads: arguments.lease_reads,
+        thrift: arguments.thrift,
+        busy_poll: arguments.busy_poll,
+        memory: arguments.memory,
+        http_changes: arguments.http_changes,
+        redis_socket: arguments.redis_socket,
+        sentinel_port: arguments.sentinel_port,
+        log: log.to_owned(),
+    };
+    ports::check(&plan, |node| passed.sentinel_of(node))?;
     std::fs::create_dir_all(&dir).map_err(|error| Trouble::file("make", &dir, error))?;
     let lock = match held.take() {
         Some(lock) => lock,
@@ -165,7 +180,7 @@ fn prepare(arguments: DevArguments, log: &str) -> Result<Dev, Trouble> {
         make_folder(&dir, node)?;
     }
     // Only now: it may lie in one of those. The other nodes would be ready without the first.
-    if let Some(path) = &arguments.redis_socket {
+    if let Some(path) = &passed.redis_socket {
         let socket = UnixSocket { path: path.clone(), mode: 0o600 };
         socket.try_out().map_err(|error| Trouble::file("listen on", path, error))?;
     }
@@ -176,17 +191,6 @@ fn prepare(arguments: DevArguments, log: &str) -> Result<Dev, Trouble> {
         }
     }
     plan.write(&dir)?;
-    let passed = Passed {
-        debug_commands: arguments.debug_commands,
-        snapshot_rate: arguments.snapshot_rate,
-        lease_reads: arguments.lease_reads,
-        thrift: arguments.thrift,
-        busy_poll: arguments.busy_poll,
-        memory: arguments.memory,
-        http_changes: arguments.http_changes,
-        redis_socket: arguments.redis_socket,
-        log: log.to_owned(),
-    };
     Ok(Dev { dir, plan, restart: arguments.restart, passed, _lock: lock })
 }
 
@@ -262,8 +266,9 @@ impl Dev {
     fn introduce(&self, node: &Node) {
         let plan = &node.plan;
         let socket = self.passed.socket_of(plan.id).map(|it| format!("  socket {}", it.display()));
+        let sentinel = self.passed.sentinel_of(plan.id).map(|it| format!("  sentinel {it}"));
         tell(&format!(
-            "node {}  redis {}  cluster {}  http http://{}  quic {}/udp  pid {}  log {}{}",
+            "node {}  redis {}  cluster {}  http http://{}  quic {}/udp  pid {}  log {}{}{}",
             plan.id,
             plan.redis,
             plan.cluster,
@@ -271,7 +276,8 @@ impl Dev {
             plan.quic,
             node.pid().unwrap_or_default(),
             plan.log(&self.dir).display(),
-            socket.unwrap_or_default()
+            socket.unwrap_or_default(),
+            sentinel.unwrap_or_default()
         ));
     }
 

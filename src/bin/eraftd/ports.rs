@@ -5,16 +5,24 @@ use crate::trouble::Trouble;
 use std::io;
 use std::net::{TcpListener, UdpSocket};
 
-/// Names the first port that cannot be had.
-pub(crate) fn check(plan: &Plan) -> Result<(), Trouble> {
+/// Names the first port that cannot be had. `sentinel_of` tells that of a node, if it has one.
+pub(crate) fn check(
+    plan: &Plan,
+    sentinel_of: impl Fn(u32) -> Option<String>,
+) -> Result<(), Trouble> {
+    // All are held together: two may be the same.
+    let mut held = Vec::new();
     for node in &plan.nodes {
-        for (flag, what, address) in [
+        let sentinel = sentinel_of(node.id);
+        let always = [
             ("--redis-port", "Redis", &node.redis),
             ("--redis-port", "Redis Cluster", &node.cluster),
             ("--http-port", "HTTP", &node.http),
-        ] {
-            let free = TcpListener::bind(address).map(drop);
-            free.map_err(|error| taken(flag, what, address, &error, node.id))?;
+        ];
+        let wished = sentinel.iter().map(|address| ("--sentinel-port", "Sentinel", address));
+        for (flag, what, address) in always.into_iter().chain(wished) {
+            let free = TcpListener::bind(address);
+            held.push(free.map_err(|error| taken(flag, what, address, &error, node.id))?);
         }
         let free = UdpSocket::bind(&node.quic).map(drop);
         free.map_err(|error| taken("--redis-port", "QUIC (UDP)", &node.quic, &error, node.id))?;
@@ -43,9 +51,11 @@ mod tests {
             *place = "127.0.0.1:0".into();
         }
         node.http = address.to_string();
-        let said = check(&plan).unwrap_err().to_string();
+        let said = check(&plan, |_| None).unwrap_err().to_string();
         assert!(said.contains(&address.to_string()) && said.contains("--http-port"), "{said}");
         plan.nodes[0].http = "127.0.0.1:0".into();
-        check(&plan).unwrap();
+        check(&plan, |_| None).unwrap();
+        let said = check(&plan, |_| Some(address.to_string())).unwrap_err().to_string();
+        assert!(said.contains("--sentinel-port"), "{said}");
     }
 }

@@ -117,23 +117,19 @@ pub(crate) fn check(config: Config) -> Result<NodeSettings, Trouble> {
     let listen: [SocketAddr; 4] = listen.try_into().expect("four of four");
     let is_guarded =
         config.insecure_public == Some(true) || password.is_some() && redis_tls.is_some();
-    if !is_guarded {
-        refuse_public(listen[1])?;
-        refuse_public(listen[2])?;
-    }
-    refuse_same(&listen)?;
     let published = published(config.redis_published, config.published)?;
-    if let Some(published) = &published {
-        if !is_guarded {
-            refuse_public(published.listen)?;
-        }
-        if listen[1..].contains(&published.listen) {
-            let listen = published.listen;
-            return Err(Trouble::new(format!(
-                "--redis-published needs a port of its own, not {listen}"
-            )));
-        }
+    let resolve = |asked: HostPort| {
+        asked.resolve().map_err(|error| Trouble::new(format!("--redis-sentinel {asked}: {error}")))
+    };
+    let redis_sentinel = config.redis_sentinel.map(resolve).transpose()?;
+    let mut ports = vec![("--redis", listen[1]), ("--redis-cluster", listen[2])];
+    ports.extend(published.as_ref().map(|it| ("--redis-published", it.listen)));
+    ports.extend(redis_sentinel.map(|address| ("--redis-sentinel", address)));
+    if !is_guarded {
+        ports.iter().try_for_each(|(_, address)| refuse_public(*address))?;
     }
+    ports.push(("--http", listen[3]));
+    refuse_same(&ports)?;
     Ok(NodeSettings {
         node: NodeId(node),
         data_dir,
@@ -141,6 +137,7 @@ pub(crate) fn check(config: Config) -> Result<NodeSettings, Trouble> {
         listen,
         announce: announce.try_into().expect("four of four"),
         cluster: by_node(cluster),
+        redis_sentinel,
         redis_socket: unix_socket(config.redis_socket, config.redis_socket_access)?,
         published,
         join,
@@ -390,6 +387,13 @@ mod tests {
         );
         whole.redis_published = host_port("127.0.0.1:7379");
         assert!(check(whole).unwrap_err().to_string().contains("port of its own"));
+    }
+
+    #[test]
+    fn a_sentinel_port_is_guarded_as_the_plain_one() {
+        let at = |address| refused(|config| config.redis_sentinel = host_port(address));
+        assert!(at("0.0.0.0:26379").contains("--insecure-public"));
+        assert!(at("127.0.0.1:6379").contains("--redis and --redis-sentinel"));
     }
 
     #[test]

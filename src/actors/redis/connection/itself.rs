@@ -107,13 +107,12 @@ impl Connection {
         }
         let text = |text: &str| Reply::text(text);
         let version = if self.caller.version == RespVersion::Resp3 { 3 } else { 2 };
-        let mode = if self.caller.is_on_cluster_port() { "cluster" } else { "standalone" };
         Reply::Map(vec![
             (text("server"), text("redis")),
             (text("version"), text(crate::kv::REDIS_VERSION)),
             (text("proto"), Reply::Integer(version)),
             (text("id"), Reply::Integer(self.caller.entry.id.cast_signed())),
-            (text("mode"), text(mode)),
+            (text("mode"), text(self.caller.server_mode())),
             (text("role"), text("master")),
             (text("modules"), Reply::Array(Vec::new())),
         ])

@@ -40,6 +40,10 @@ impl Role {
 
 /// ROLE.
 pub(in crate::actors::redis) fn role(caller: &Caller) -> Reply {
+    if caller.is_on_sentinel_port() {
+        let names = caller.login.policy.tuning.master_names.iter().cloned().map(Reply::text);
+        return Reply::Array(vec![Reply::text("sentinel"), Reply::Array(names.collect())]);
+    }
     let offset = Reply::Integer(offset(caller));
     Reply::Array(match Role::of(caller) {
         Role::Master(_) => vec![Reply::text("master"), offset, Reply::Array(Vec::new())],

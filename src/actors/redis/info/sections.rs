@@ -43,7 +43,7 @@ pub(super) fn server(caller: &Caller, out: &mut Lines) {
     out.add("eraft_version", env!("CARGO_PKG_VERSION"));
     out.add("redis_git_sha1", "00000000");
     out.each("redis_git_dirty redis_build_id io_threads_active", 0);
-    out.add("redis_mode", if caller.is_on_cluster_port() { "cluster" } else { "standalone" });
+    out.add("redis_mode", caller.server_mode());
     out.add("os", std::env::consts::OS);
     out.add("arch_bits", usize::BITS);
     out.add("monotonic_clock", "POSIX clock_gettime");

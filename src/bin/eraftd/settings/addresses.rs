@@ -80,15 +80,12 @@ pub(super) fn refuse_public(address: SocketAddr) -> Result<(), Trouble> {
 }
 
 /// Two TCP ports of one node cannot be the same.
-pub(super) fn refuse_same(listen: &[SocketAddr; 4]) -> Result<(), Trouble> {
-    let [_, redis, cluster, http] = listen;
-    for (one, a, other, b) in [
-        ("--redis", redis, "--redis-cluster", cluster),
-        ("--redis", redis, "--http", http),
-        ("--redis-cluster", cluster, "--http", http),
-    ] {
-        if a == b {
-            return Err(Trouble::new(format!("{one} and {other} cannot both listen on {a}")));
+pub(super) fn refuse_same(ports: &[(&str, SocketAddr)]) -> Result<(), Trouble> {
+    for (at, (one, a)) in ports.iter().enumerate() {
+        if let Some((other, _)) = ports[at + 1..].iter().find(|(_, b)| a == b) {
+            return Err(Trouble::new(format!(
+                "{one} and {other} cannot both listen on {a}: each needs a port of its own"
+            )));
         }
     }
     Ok(())
