@@ -29,6 +29,8 @@ pub(in crate::actors::apply) struct Waiting {
     misses: BTreeMap<Bytes, u32>,
     /// Keys at which nobody waits any more.
     left: BTreeSet<Bytes>,
+    /// See [`Waiting::has_passed_on`].
+    has_passed_on: bool,
 }
 
 /// See [`Words::rivals`].
@@ -142,9 +144,16 @@ impl Waiting {
     pub(in crate::actors::apply) fn came(&mut self, routes: &[Route]) {
         for route in routes {
             if let Some(words) = self.told.came((route.to, route.unit)) {
+                self.has_passed_on |=
+                    words.destination().is_some_and(|it| self.queues.contains_key(it));
                 self.stir(words.sources().cloned());
             }
         }
+    }
+
+    /// Whether a client that was told has moved its element to where others wait, and nobody was called since.
+    pub(in crate::actors::apply) fn has_passed_on(&self) -> bool {
+        self.has_passed_on
     }
 
     /// What was left to those who have not come in their time is for others. Whether there were any.
@@ -165,6 +174,7 @@ impl Waiting {
         rehearse: &mut dyn FnMut(&Words, Option<&Bytes>) -> Finding,
         now: MonoMillis,
     ) -> (Vec<Name>, Vec<Call>) {
+        self.has_passed_on = false;
         let keys = std::mem::take(&mut self.stirred);
         if keys.is_empty() {
             return (Vec::new(), Vec::new());

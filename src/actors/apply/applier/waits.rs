@@ -57,6 +57,10 @@ impl<S: ApplySink> Applier<S> {
         clock: UnixMillis,
         until: Option<MonoMillis>,
     ) {
+        // Else they would find an element between two clients.
+        if self.groups.get(&group).is_some_and(|hosted| hosted.waiting.has_passed_on()) {
+            self.call(group);
+        }
         if until.is_none_or(|until| self.sink.clock() < until)
             && let Some(hosted) = self.groups.get_mut(&group)
         {

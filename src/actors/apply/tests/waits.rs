@@ -73,6 +73,19 @@ fn a_read_follows_an_element_from_one_client_to_the_next_but_not_for_ever() {
 }
 
 #[test]
+fn a_read_that_comes_in_one_turn_with_a_move_waits_for_the_next_client() {
+    let mut bench = Bench::with_told(&["BRPOPLPUSH a c 0", "BRPOPLPUSH c a 0"]);
+    let moved = ApplyItem::Entries(vec![entry(2, &[words("BRPOPLPUSH a c 0")])]);
+    let length =
+        Work::Keys([Ask { command: words("LLEN a"), session: None }].into_iter().collect());
+    let reads = vec![ConfirmedRead::new(ReplyTo::Worker(0), UnitId(READ), length)];
+    bench.work(ONE, vec![moved, ApplyItem::Reads { reads, clock: UnixMillis(1), until: None }]);
+    assert_eq!(bench.found(), []);
+    bench.write(3, "BRPOPLPUSH c a 0");
+    assert_eq!(bench.found(), [done(&[1])]);
+}
+
+#[test]
 fn a_read_waits_for_all_at_its_keys_in_whatever_order_they_come() {
     let mut bench = Bench::with_told(&["BLPOP a 0", "BLPOP b 0"]);
     bench.ask_lengths(&["a", "b"]);
