@@ -14,6 +14,7 @@ use crate::age::Ages;
 use crate::ids::GroupId;
 use crate::lock::locked;
 use crate::net::message::Answer;
+use crate::time::MonoMillis;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::sync::atomic::{
@@ -159,6 +160,8 @@ pub(crate) struct Moving {
 pub struct Closing {
     /// It is near: the node takes no more leads.
     pub stopping: AtomicBool,
+    /// Since when it serves nobody so as to be removed. The process goes on.
+    pub(crate) for_removal: OnceLock<MonoMillis>,
     /// How its Redis ports close then.
     pub(crate) doors: Doors,
 }

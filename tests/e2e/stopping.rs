@@ -5,6 +5,11 @@ use crate::newcomer::{asked, ran};
 use crate::resp::request;
 use crate::talk::{LIMIT, eventually, next, says, until};
 use crate::{gate, outside, process};
+use eraft::codec;
+use eraft::ids::NodeId;
+use eraft::net::message::{AdminRequest, AdminResponse};
+use eraft::net::quic;
+use eraft::net::tls::{Identity, Role};
 use nix::sys::signal::Signal;
 use nix::sys::stat::Mode;
 use std::io::{BufRead, BufReader, Write};
@@ -64,6 +69,24 @@ fn the_clients_of_a_node_that_is_removed_get_all_that_they_have_popped() {
     assert_eq!(producer.line("LLEN q").text(), (pushed - popped).to_string());
     assert!(TcpStream::connect(cluster.plain(4)).is_err(), "its clients try another node");
     assert!(!cluster.log_of(4).contains("cut off"), "{}", cluster.log_of(4));
+}
+
+#[tokio::test]
+async fn a_node_that_has_closed_its_ports_and_is_not_removed_is_told_of() {
+    let cluster = Cluster::start_plain(gate::little());
+    let admin = Identity::load(&cluster.folder.join("certs"), Role::Admin).expect("an admin's");
+    let third = quic::Client::new(cluster.plain(3), &admin, None, None).expect("a client");
+    let close = async |node| -> AdminResponse {
+        let request = codec::encode(&AdminRequest::Close { node: NodeId(node) });
+        codec::decode(&third.request(request, LIMIT).await.expect("an answer")).expect("ours")
+    };
+    assert!(matches!(close(2).await, AdminResponse::Failed(_)), "another one is meant");
+    says(&mut cluster.client(3), "SET k v", "+OK");
+    assert_eq!(close(3).await, AdminResponse::Closed);
+    eventually("status tells of it", || {
+        let status = cluster.ctl(&["status", "--check"]);
+        status.status.code() == Some(1) && outside::text(&status).contains("closed its Redis ports")
+    });
 }
 
 #[test]

@@ -35,6 +35,9 @@ use tokio::sync::{mpsc, oneshot};
 /// A clock that is so far from the others is told of. What is heard of those is a few seconds late at worst.
 const CLOCK_WRONG_SECONDS: i64 = 10;
 
+/// A node that has closed its ports for its removal hears of that within so many milliseconds.
+const REMOVAL_MILLIS: u64 = 3_000;
+
 /// A clock can be shifted by a year.
 const SHIFT_SECONDS_MAX: i64 = 366 * 86_400;
 
@@ -151,6 +154,7 @@ impl Admin {
         }
         tracing::info!(%by, "this node is about to be removed, and closes its Redis ports");
         stop(&self.shared).await;
+        self.shared.closing.for_removal.get_or_init(|| self.shared.mono());
         AdminResponse::Closed
     }
 
@@ -263,6 +267,11 @@ impl Admin {
             ),
             Kinship::Unknown | Kinship::Peer if !shared.is_dismissed() => {}
             _ => troubles.push(DISMISSED.into()),
+        }
+        let is_overdue = |since: &_| shared.mono().since(*since) >= REMOVAL_MILLIS;
+        if shared.closing.for_removal.get().is_some_and(is_overdue) && !shared.is_dismissed() {
+            let step = "repeat `eraftctl node remove`, or restart it";
+            troubles.push(format!("it has closed its Redis ports to be removed: {step}"));
         }
         if shared.disk.unreadable.load(Relaxed) {
             troubles.push(UNREADABLE.into());

@@ -5,11 +5,9 @@
 //! operator said on which version it was to be carried out.
 
 use crate::answer::{Answer, Trouble, print, print_json, say};
-use crate::can_stop;
 use crate::reach::{Endpoint, Reach, newest, refused};
-use crate::remove;
 use crate::wait;
-use crate::words::{Cancel, DrainNode, Group, How, Join, Leave, Move, Node, Plan, Rate};
+use crate::words::{Cancel, DrainNode, Group, How, Join, Leave, Move, Plan, Rate};
 use eraft::client::Client;
 use eraft::ids::{GroupId, TableVersion};
 use eraft::net::message::{AdminRequest, AdminResponse, NodeStatus};
@@ -27,7 +25,7 @@ const PLANS_MAX: usize = 5;
 /// How long a dry run may count keys.
 const COUNT: Duration = Duration::from_secs(5);
 /// How long nodes are waited for to tell how they are: one may be dead.
-pub(crate) const SURVEY: Duration = Duration::from_secs(1);
+const SURVEY: Duration = Duration::from_secs(1);
 
 /// In the place of the version that a plan is made on, until it is made.
 const LATER: TableVersion = TableVersion(0);
@@ -112,21 +110,14 @@ pub(crate) async fn group(
     run(reach, ConfigCommand::CreateGroup { group, replicas, planned_on: LATER }, *how).await
 }
 
-/// `node`.
-pub(crate) async fn node(reach: &Reach, node: &Node) -> Result<Answer, Trouble> {
-    match node {
-        Node::Add { address, dry_run } => add(reach, address, *dry_run).await,
-        Node::Drain(DrainNode { node, undo, how }) => {
-            let command = ConfigCommand::DrainNode { node: *node, undo: *undo, planned_on: LATER };
-            run(reach, command, *how).await
-        }
-        Node::Remove { node, plan } => remove::run(reach, *node, *plan).await,
-        Node::CanStop(asked) => can_stop::run(reach, asked).await,
-    }
+/// `node drain`.
+pub(crate) async fn drain(reach: &Reach, drain: &DrainNode) -> Result<Answer, Trouble> {
+    let DrainNode { node, undo, how } = *drain;
+    run(reach, ConfigCommand::DrainNode { node, undo, planned_on: LATER }, how).await
 }
 
-/// The node itself says who it is.
-async fn add(reach: &Reach, address: &str, dry_run: bool) -> Result<Answer, Trouble> {
+/// `node add`. The node itself says who it is.
+pub(crate) async fn add(reach: &Reach, address: &str, dry_run: bool) -> Result<Answer, Trouble> {
     let endpoint = Endpoint { address: address.to_owned(), node: None };
     let said = reach.statuses(vec![endpoint], Instant::now() + reach.timeout / 2).await;
     let status = match said.into_iter().next() {

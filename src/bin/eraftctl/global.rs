@@ -32,7 +32,7 @@ pub(crate) struct Global {
     /// Print one JSON document.
     #[arg(long, global = true)]
     pub(crate) json: bool,
-    /// How long the command may take (scan, watch …: each request). 10, with --wait 600.
+    /// How long the command may take (scan, watch …: each request). 10, node remove 20, with --wait 600.
     #[arg(long, global = true, value_name = "SECONDS")]
     pub(crate) timeout: Option<f64>,
 }

@@ -55,6 +55,8 @@ use words::{Group, Node};
 
 /// How long a command may take, unless it is told.
 const USUAL: Duration = Duration::from_secs(10);
+/// The same for `node remove`, which waits for a node's clients as its stop does.
+const REMOVING: Duration = Duration::from_secs(20);
 /// The same for one that waits until data has moved.
 const WAITING: Duration = Duration::from_secs(600);
 /// How much longer than its own deadlines a command may take before it is cut off: they give the better message.
@@ -164,7 +166,11 @@ fn changes_table(command: &Command) -> bool {
 
 /// How long it may take, unless it is told.
 fn limit(command: &Command) -> Duration {
-    if waits(command) { WAITING } else { USUAL }
+    match command {
+        Command::Node(Node::Remove { .. }) => REMOVING,
+        _ if waits(command) => WAITING,
+        _ => USUAL,
+    }
 }
 
 /// Whether it returns only when data has moved.
@@ -205,7 +211,12 @@ async fn one(reach: &Reach, command: &Command) -> Result<Answer, Trouble> {
         Command::Resume(only) => change::resume(reach, only.pair()).await,
         Command::Cancel(cancel) => change::cancel(reach, cancel).await,
         Command::Rate(rate) => change::rate(reach, rate).await,
-        Command::Node(node) => change::node(reach, node).await,
+        Command::Node(Node::Add { address, dry_run }) => {
+            change::add(reach, address, *dry_run).await
+        }
+        Command::Node(Node::Drain(drain)) => change::drain(reach, drain).await,
+        Command::Node(Node::Remove { node, plan }) => remove::run(reach, *node, *plan).await,
+        Command::Node(Node::CanStop(asked)) => can_stop::run(reach, asked).await,
         Command::Group(group) => change::group(reach, group).await,
         Command::ResetDefaultUser => default_user::reset(reach).await,
         Command::Upgrade(upgrade) => upgrade::run(reach, *upgrade).await,

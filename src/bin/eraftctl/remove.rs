@@ -1,7 +1,7 @@
 //! `node remove`: an empty node lets its clients go, and is then struck from the table.
 
 use crate::answer::{Answer, Trouble, say};
-use crate::change::{self, SURVEY};
+use crate::change;
 use crate::reach::{Endpoint, Reach, newest, refused};
 use crate::wait;
 use crate::words::{How, Plan};
@@ -32,13 +32,14 @@ pub(crate) async fn run(reach: &Reach, node: NodeId, plan: Plan) -> Result<Answe
     let command = ConfigCommand::RemoveNode { node, planned_on };
     // A node whose ports have closed opens them only at its next start.
     let goes = !plan.dry_run && table.after(&command).is_ok();
-    let is_closed = goes && close(reach, &table, node).await;
-    let answer = change::run(reach, command, How { plan, wait: false }).await;
-    if is_closed && !matches!(answer, Ok(Answer::Yes)) {
-        let id = node.0;
-        say(&format!("node {id} serves no Redis client any more: repeat this, or restart it"));
+    if let Some(info) = table.nodes.get(&node).filter(|_| goes) {
+        // Said at once: the removal may hang, or be interrupted.
+        say(&match close(reach, node, &info.quic).await {
+            Ok(()) => format!("node {} has closed its Redis ports until its next start", node.0),
+            Err(why) => format!("if node {} runs, its clients may lose replies: {why}", node.0),
+        });
     }
-    answer
+    change::run(reach, command, How { plan, wait: false }).await
 }
 
 /// The groups that would lose a member with this node. The table only says what should be.
@@ -55,20 +56,22 @@ async fn held(reach: &Reach, table: &Table, node: NodeId) -> Result<Vec<GroupId>
     Ok(held)
 }
 
-/// Has the node's Redis ports closed, if it runs: its peers hang up when it is removed, and the replies that are on
-/// their way would be lost. Whether they may have closed.
-async fn close(reach: &Reach, table: &Table, node: NodeId) -> bool {
-    let Some(info) = table.nodes.get(&node) else { return false };
-    let endpoint = Endpoint { address: info.quic.clone(), node: Some(node) };
-    let said = reach.statuses(vec![endpoint], Instant::now() + SURVEY.min(reach.timeout / 4)).await;
+/// Has the node let its clients go: its peers hang up when it is removed, and replies that are on their way would be
+/// lost.
+async fn close(reach: &Reach, node: NodeId, address: &str) -> Result<(), String> {
+    let left = || reach.deadline.saturating_duration_since(Instant::now());
+    let endpoint = Endpoint { address: address.to_owned(), node: Some(node) };
+    // One that is dead is not waited for as long as one that has clients.
+    let said = reach.statuses(vec![endpoint], Instant::now() + wait::STATUS.min(left() / 4)).await;
     if !said.iter().any(|(_, status)| status.is_ok()) {
-        return false;
+        return Err("it does not answer".into());
     }
     // The other half is for the removal.
-    let patience = reach.deadline.saturating_duration_since(Instant::now()) / 2;
-    let answer = timeout(patience, reach.ask(&info.quic, &AdminRequest::Close { node })).await;
-    if !matches!(answer, Ok(Ok(AdminResponse::Closed))) {
-        say(&format!("node {} has not let all its clients go: they may lose replies", node.0));
+    match timeout(left() / 2, reach.ask(address, &AdminRequest::Close { node })).await {
+        Ok(Ok(AdminResponse::Closed)) => Ok(()),
+        Ok(Ok(AdminResponse::Failed(why))) => Err(format!("it keeps its ports open ({why})")),
+        Ok(Ok(_)) => Err("its answer does not fit the question".into()),
+        Ok(Err(trouble)) => Err(trouble.to_string()),
+        Err(_) => Err("it is still closing its Redis ports".into()),
     }
-    !matches!(answer, Ok(Ok(AdminResponse::Failed(_))))
 }

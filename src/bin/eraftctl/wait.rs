@@ -15,7 +15,7 @@ pub(crate) const LOOK: Duration = Duration::from_millis(200);
 /// Between two lines about how far it is.
 const TELL: Duration = Duration::from_secs(1);
 /// How long all nodes together may take to say how they are.
-const STATUS: Duration = Duration::from_secs(2);
+pub(crate) const STATUS: Duration = Duration::from_secs(2);
 
 /// Returns when all of it is so. `again` says how to wait on.
 pub(crate) async fn until(
