@@ -12,20 +12,21 @@ pub(crate) fn check(
 ) -> Result<(), Trouble> {
     // All are held together: two may be the same.
     let mut held = Vec::new();
+    let mut hold = |flag, what, address: &str, node| {
+        let free = TcpListener::bind(address).map(|listener| held.push(listener));
+        free.map_err(|error| taken(flag, what, address, &error, node))
+    };
     for node in &plan.nodes {
-        let sentinel = sentinel_of(node.id);
-        let always = [
-            ("--redis-port", "Redis", &node.redis),
-            ("--redis-port", "Redis Cluster", &node.cluster),
-            ("--http-port", "HTTP", &node.http),
-        ];
-        let wished = sentinel.iter().map(|address| ("--sentinel-port", "Sentinel", address));
-        for (flag, what, address) in always.into_iter().chain(wished) {
-            let free = TcpListener::bind(address);
-            held.push(free.map_err(|error| taken(flag, what, address, &error, node.id))?);
-        }
+        hold("--redis-port", "Redis", &node.redis, node.id)?;
+        hold("--redis-port", "Redis Cluster", &node.cluster, node.id)?;
+        hold("--http-port", "HTTP", &node.http, node.id)?;
         let free = UdpSocket::bind(&node.quic).map(drop);
         free.map_err(|error| taken("--redis-port", "QUIC (UDP)", &node.quic, &error, node.id))?;
+    }
+    for node in &plan.nodes {
+        if let Some(address) = sentinel_of(node.id) {
+            hold("--sentinel-port", "Sentinel", &address, node.id)?;
+        }
     }
     Ok(())
 }
