@@ -64,8 +64,8 @@ pub(crate) struct Config {
     #[arg(long, env = "ERAFT_REDIS_CLUSTER", value_name = "HOST:PORT")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) redis_cluster: Option<HostPort>,
-    /// Where to listen for clients that take only a server for a Sentinel that says it is one (redis-rs).
-    /// They are sent to --redis; other clients in Sentinel mode ask there.
+    /// Where to listen for clients that take only a server for a Sentinel that says it is one (redis-rs,
+    /// StackExchange.Redis). They are sent to --redis; other clients in Sentinel mode may ask there.
     #[arg(long, env = "ERAFT_REDIS_SENTINEL", value_name = "HOST:PORT")]
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) redis_sentinel: Option<HostPort>,
