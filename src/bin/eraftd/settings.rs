@@ -6,7 +6,7 @@ mod addresses;
 use crate::config::Config;
 use crate::host_port::{Cluster, HostPort};
 use crate::trouble::Trouble;
-use addresses::{announced, own_entry, refuse_public, refuse_same, unix_socket};
+use addresses::{announced, own_entry, refuse_public, refuse_same, resolved, unix_socket};
 use eraft::actors::node::{DashboardPort, NodeSettings, Published, RedisTls};
 use eraft::ids::NodeId;
 use eraft::limits;
@@ -109,8 +109,7 @@ pub(crate) fn check(config: Config) -> Result<NodeSettings, Trouble> {
     let mut announce = Vec::new();
     for (flag, asked) in asked {
         let asked = asked.ok_or_else(|| missing(flag, "where to listen"))?;
-        let address =
-            asked.resolve().map_err(|error| Trouble::new(format!("{flag} {asked}: {error}")))?;
+        let address = resolved(flag, &asked)?;
         announce.push(announced(flag, &asked, address, own, config.advertise.as_deref())?);
         listen.push(address);
     }
@@ -118,10 +117,8 @@ pub(crate) fn check(config: Config) -> Result<NodeSettings, Trouble> {
     let is_guarded =
         config.insecure_public == Some(true) || password.is_some() && redis_tls.is_some();
     let published = published(config.redis_published, config.published)?;
-    let resolve = |asked: HostPort| {
-        asked.resolve().map_err(|error| Trouble::new(format!("--redis-sentinel {asked}: {error}")))
-    };
-    let redis_sentinel = config.redis_sentinel.map(resolve).transpose()?;
+    let redis_sentinel =
+        config.redis_sentinel.map(|asked| resolved("--redis-sentinel", &asked)).transpose()?;
     let mut ports = vec![("--redis", listen[1]), ("--redis-cluster", listen[2])];
     ports.extend(published.as_ref().map(|it| ("--redis-published", it.listen)));
     ports.extend(redis_sentinel.map(|address| ("--redis-sentinel", address)));
@@ -210,8 +207,7 @@ fn node_id(config: &Config) -> Result<Option<u32>, Trouble> {
 
 fn dashboard(config: &Config, node: NodeId) -> Result<Option<DashboardPort>, Trouble> {
     let Some(asked) = &config.dashboard else { return Ok(None) };
-    let listen =
-        asked.resolve().map_err(|error| Trouble::new(format!("--dashboard {asked}: {error}")))?;
+    let listen = resolved("--dashboard", asked)?;
     let password = config.dashboard_password.clone();
     let viewer_password = config.dashboard_viewer_password.clone();
     let shortest = password.iter().chain(&viewer_password).map(|one| one.chars().count()).min();
@@ -250,9 +246,7 @@ fn published(
     match (listen, nodes) {
         (None, None) => Ok(None),
         (Some(asked), Some(nodes)) => {
-            let listen = asked
-                .resolve()
-                .map_err(|error| Trouble::new(format!("--redis-published {asked}: {error}")))?;
+            let listen = resolved("--redis-published", &asked)?;
             Ok(Some(Published { listen, addresses: by_node(nodes) }))
         }
         _ => Err(Trouble::new(

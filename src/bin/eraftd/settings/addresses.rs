@@ -25,6 +25,11 @@ pub(super) fn own_entry(cluster: &Cluster, node: u32) -> Result<&HostPort, Troub
     Ok(own)
 }
 
+/// Where this flag says to listen.
+pub(super) fn resolved(flag: &str, asked: &HostPort) -> Result<SocketAddr, Trouble> {
+    asked.resolve().map_err(|error| Trouble::new(format!("{flag} {asked}: {error}")))
+}
+
 /// The host in `--advertise`, without brackets.
 fn advertised(text: &str) -> Result<String, Trouble> {
     let host = text.strip_prefix('[').and_then(|rest| rest.strip_suffix(']')).unwrap_or(text);
