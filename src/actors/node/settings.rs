@@ -25,7 +25,7 @@ pub struct NodeSettings {
     pub cluster: BTreeMap<NodeId, String>,
     /// Where the plain Redis port listens too, and says that it is a Sentinel.
     pub redis_sentinel: Option<SocketAddr>,
-    /// Where else it listens.
+    /// The Unix socket of the plain Redis port.
     pub redis_socket: Option<UnixSocket>,
     /// A port for Redis Cluster clients who know the nodes by other addresses.
     pub published: Option<Published>,

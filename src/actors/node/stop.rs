@@ -6,6 +6,8 @@
 //!    commands, when what it has begun is answered. Whoever connects again finds another node.
 //! 4. What could not be handed over is given up.
 //!
+//! A node that is about to be removed does the same, and its process goes on (`admin.rs`).
+//!
 //! Must always hold: the whole of it takes less than the time after which others lose their patience and
 //! kill the node, however many groups there are.
 

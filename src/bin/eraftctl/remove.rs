@@ -56,8 +56,8 @@ async fn held(reach: &Reach, table: &Table, node: NodeId) -> Result<Vec<GroupId>
     Ok(held)
 }
 
-/// Has the node let its clients go: its peers hang up when it is removed, and replies that are on their way would be
-/// lost.
+/// Asks the node to let its clients go. Its peers hang up when it is removed, and replies that are on their way would
+/// be lost.
 async fn close(reach: &Reach, node: NodeId, address: &str) -> Result<(), String> {
     let left = || reach.deadline.saturating_duration_since(Instant::now());
     let endpoint = Endpoint { address: address.to_owned(), node: Some(node) };

@@ -1,6 +1,6 @@
 //! ROLE and INFO's section `replication`. A cluster port is what CLUSTER NODES says. A plain port is a master without
 //! replicas: clients follow those that INFO names (nchan does), and would find more masters. There is no stream of
-//! bytes, so offsets stand still.
+//! bytes, so offsets stand still. On a Sentinel port ROLE says `sentinel` (`sentinel.rs`).
 
 use super::sections::Lines;
 use crate::actors::redis::caller::Caller;
