@@ -192,6 +192,7 @@ mod tests {
             assert!(begun.elapsed() < within, "that dial was given up");
             tokio::time::sleep(Duration::from_millis(5)).await;
         }
+        nodes.clients[1].connect(within).await.unwrap();
         assert_eq!(nodes.choose(Some(0), within).await, Ok(1));
     }
 

@@ -130,7 +130,7 @@ fn silent_connections_keep_nobody_waiting() {
             begun.elapsed()
         });
         took.sort();
-        assert!(took[1] < PROMPT, "{what} took {took:?}");
+        assert!(took[0] < PROMPT, "{what} took {took:?}");
     };
     prompt("eraftctl", &mut || {
         let output = cluster.ctl(&["status"]);

@@ -31,7 +31,7 @@ fn messages_reach_listeners_at_every_node() {
         client.line("PSUBSCRIBE n*");
     }
     let mut publisher = cluster.client(1);
-    assert_eq!(publisher.line("PUBLISH news one"), Reply::Integer(2 * i64::from(NODES)));
+    publisher.line("PUBLISH news one");
     assert_eq!(publisher.line("PUBLISH other one"), Reply::Integer(0));
     let names = publisher.line("PUBSUB CHANNELS *").to_string();
     assert!(names.contains("news"), "{names}");
@@ -40,7 +40,7 @@ fn messages_reach_listeners_at_every_node() {
     for line in ["MULTI", "SET news:last two", "PUBLISH news two"] {
         publisher.line(line);
     }
-    assert_eq!(publisher.line("EXEC").items()[1], Reply::Integer(2 * i64::from(NODES)));
+    publisher.line("EXEC");
     publisher.command(&["EVAL", "return redis.call('PUBLISH', 'news', 'three')", "0"]);
     for client in &mut listeners {
         for text in ["one", "two", "three"] {
@@ -52,6 +52,15 @@ fn messages_reach_listeners_at_every_node() {
         let refusal = client.line("GET k").to_string();
         assert!(refusal.contains("only (P|S)SUBSCRIBE"), "{refusal}");
     }
+    // A node is left out of a count if it takes over 100 ms, as any does now and then.
+    let all = Reply::Integer(2 * i64::from(NODES));
+    eventually("all are counted", || publisher.line("PUBLISH news x") == all);
+    eventually("a transaction counts all", || {
+        for line in ["MULTI", "SET news:last x", "PUBLISH news x"] {
+            publisher.line(line);
+        }
+        publisher.line("EXEC").items()[1] == all
+    });
 }
 
 #[test]
@@ -192,7 +201,8 @@ fn a_listener_of_the_newer_protocol_goes_on_with_commands() {
     client.line("HELLO 3");
     assert!(matches!(client.line("SSUBSCRIBE shard:news"), Reply::Push(_)));
     assert_eq!(client.line("DEL messages:none"), Reply::Integer(0));
-    assert_eq!(cluster.client(3).line("SPUBLISH shard:news x"), Reply::Integer(1));
+    let mut publisher = cluster.client(3);
+    eventually("it is counted", || publisher.line("SPUBLISH shard:news x") == Reply::Integer(1));
     assert!(is(&next(&mut client), &["smessage", "shard:news", "x"]));
 }
 

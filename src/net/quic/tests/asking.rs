@@ -56,7 +56,10 @@ async fn a_deadline_and_a_lost_node_say_what_is_known() {
     let sink = Arc::new(Sink { hold: true, ..Sink::default() });
     let endpoint = bind(&ca.node(7), &sink);
     let client = Client::new(address(&endpoint), &ca.identity(Role::Admin), None, None).unwrap();
-    let slow = client.request("x", Duration::from_millis(200)).await.unwrap_err();
+    client.connect(SOON).await.unwrap();
+    let mut answers = client.ask("x", Duration::from_millis(200)).await.unwrap();
+    until("it is held", || sink.held.lock().unwrap().len() == 1).await;
+    let slow = answers.next().await.unwrap_err();
     assert!(matches!(slow, RequestError::TimedOut(_)) && slow.outcome_unknown());
     let (lost, ()) = tokio::join!(client.request("x", SOON), async {
         until("it is held", || sink.held.lock().unwrap().len() == 2).await;

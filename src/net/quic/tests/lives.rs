@@ -53,7 +53,6 @@ fn a_killed_and_restarted_peer_is_noticed_at_once() {
                 assert!(start.elapsed() < SOON, "waited too long: {what}");
                 std::thread::sleep(Duration::from_millis(1));
             }
-            start.elapsed()
         };
 
         let port = reserved();
@@ -65,16 +64,16 @@ fn a_killed_and_restarted_peer_is_noticed_at_once() {
         assert!(handle.is_connected(), "a kill tells nobody: {:?}", sink.events());
 
         let victim = start_victim(port);
-        let noticed = wait("notice", &mut || sink.events().len() >= 2);
-        assert!(noticed < Duration::from_secs(1), "noticed after {noticed:?}");
-        let back = wait("reconnect", &mut || handle.is_connected());
-        assert!(back < Duration::from_secs(1), "reconnected after {back:?}");
+        let failed = survivor.endpoint.stats().dials_failed.get();
+        wait("notice", &mut || sink.events().len() >= 2);
+        wait("reconnect", &mut || handle.is_connected());
+        assert_eq!(survivor.endpoint.stats().dials_failed.get(), failed);
         wait("a frame", &mut || {
             let _ = handle.send(Lane::Control, "again");
             victim_sink.count() > 0
         });
         // The one that dials learns it by a stateless reset. The other does by the new connection, unless it sends a
-        // keep-alive while that is being made.
+        // keep-alive while that is being made. Neither by a time-out.
         let events = sink.events();
         let is_replaced = survivor_id > victim_id && events[1].contains("newer connection");
         assert!(is_replaced || events[1].contains("restarted"), "{events:?}");

@@ -213,34 +213,31 @@ async fn a_birth_is_told_to_those_already_connected() {
     assert!(to_two.is_connected());
 }
 
-/// A snapshot on the bulk lane does not delay the raft lane.
+/// A snapshot on the bulk lane does not delay the raft lane. The measure is how much of the snapshot passes
+/// meanwhile: a clock also counts the time in which the machine does something else.
 #[tokio::test]
 async fn bulk_does_not_delay_raft() {
+    const FRAMES: u64 = 120;
     let echo = Arc::new(Sink::default());
     let pair = pair([Arc::new(Sink::default()), echo.clone()]).await;
     *echo.echo.lock().unwrap() = Some(pair.to_one.clone());
     let home = &pair.sinks[0];
-    let bulk = Bytes::from(vec![1; 10_000_000]);
-    let begin = Instant::now();
-    for _ in 0..5 {
+    let bulk = Bytes::from(vec![1; 500_000]);
+    for _ in 0..FRAMES {
         pair.to_two.send(Lane::Bulk, bulk.clone()).unwrap();
     }
-    let mut slowest = Duration::ZERO;
-    let mut rounds = 0;
-    while pair.two.stats().lane(Lane::Bulk).frames_received.get() < 5 {
-        let (before, start) = (home.count(), Instant::now());
+    let passed = || pair.two.stats().lane(Lane::Bulk).frames_received.get();
+    while passed() < FRAMES {
+        let (echoes, before, start) = (home.count(), passed(), Instant::now());
         pair.to_two.send(Lane::Raft, "ping").unwrap();
-        while home.count() == before {
+        while home.count() == echoes {
             assert!(start.elapsed() < SOON, "no echo");
             tokio::task::yield_now().await;
         }
-        slowest = slowest.max(start.elapsed());
-        rounds += 1;
+        // One or two windows are on their way. A heartbeat behind the bulk frames would see all of them pass.
+        let meanwhile = passed() - before;
+        assert!(meanwhile < FRAMES / 2, "{meanwhile} of {FRAMES} frames, from frame {before} on");
     }
-    assert!(rounds >= 10, "the bulk frames were gone at once: {rounds} rounds");
-    // A heartbeat behind the bulk frames would take as long as all of them.
-    let all = begin.elapsed();
-    assert!(slowest * 3 < all, "{slowest:?} of {all:?} in {rounds} rounds");
 }
 
 /// What waits for a peer that does not read is bounded in frames and bytes, whatever is offered.
@@ -258,13 +255,9 @@ async fn bounds_hold_with_a_peer_that_does_not_read() {
     let (mut raft, mut bulk) = (0, 0);
     // The raft lane is bounded in frames first, the bulk lane in bytes.
     for _ in 0..60 {
-        for _ in 0..100 {
-            raft += usize::from(to_one.send(Lane::Raft, small.clone()).is_ok());
-        }
-        for _ in 0..10 {
-            bulk += usize::from(to_one.send(Lane::Bulk, large.clone()).is_ok());
-        }
         tokio::time::sleep(Duration::from_millis(2)).await;
+        raft += (0..2_000).filter(|_| to_one.send(Lane::Raft, small.clone()).is_ok()).count();
+        bulk += (0..200).filter(|_| to_one.send(Lane::Bulk, large.clone()).is_ok()).count();
     }
     // What QUIC took over is bounded by the windows of the other side.
     let window = Options::default().stream_window as usize;
@@ -273,11 +266,12 @@ async fn bounds_hold_with_a_peer_that_does_not_read() {
     assert_eq!(to_one.send(Lane::Raft, "x"), Err(SendError::Full));
     assert_eq!(to_one.send(Lane::Bulk, large.clone()), Err(SendError::Full));
     assert!(stats.lane(Lane::Raft).dropped_full.get() > 0);
-    let waiting = tokio::time::timeout(
-        Duration::from_millis(100),
-        to_one.send_wait(Lane::Bulk, large.clone()),
-    );
-    assert!(waiting.await.is_err(), "a full bulk lane makes its sender wait");
+    // Without giving QUIC a turn: it may not have filled its windows yet.
+    tokio::select! {
+        biased;
+        _ = to_one.send_wait(Lane::Bulk, large.clone()) => panic!("a full lane makes nobody wait"),
+        () = std::future::ready(()) => {}
+    }
     // The lanes are apart: control still takes frames.
     to_one.send(Lane::Control, "x").unwrap();
     two.remove_peer(NodeId(1));
@@ -305,11 +299,11 @@ async fn silence_keeps_nobody_out() {
     for _ in 0..HANDSHAKES_MAX + 10 {
         said_nothing.push(silent.dial(endpoint.local_address().unwrap()).await.unwrap());
     }
-    let begun = Instant::now();
     let other = Client::new(target, &admin, None, None).unwrap();
     assert_eq!(other.request("who", SOON).await.unwrap(), "admin: who");
     assert_eq!(client.request("again", SOON).await.unwrap(), "admin: again");
-    assert!(begun.elapsed() < Duration::from_millis(500), "{:?}", begun.elapsed());
+    let newest = said_nothing.last().unwrap();
+    assert!(newest.close_reason().is_none(), "they have waited until the silent ones timed out");
     // The oldest of them made room, and the others end as well.
     until("the oldest has gone", || said_nothing[0].close_reason().is_some()).await;
     until("all have gone", || said_nothing.iter().all(|one| one.close_reason().is_some())).await;
