@@ -59,7 +59,7 @@ pub enum Mode {
     /// To this node's own replica. While that knows no leader it waits, or takes a detour; once another node
     /// leads, its client is told to go there (the cluster port).
     Here,
-    /// The same, but once another node leads it goes there itself: its client is not to be sent away.
+    /// The same, but it follows the lead and its buckets itself: its client is not to be sent away.
     Onward,
 }
 

@@ -29,7 +29,11 @@ impl Inner {
         }
         self.learn(&replies);
         let asks = match self.flights.get(&id).map(|flight| (flight.mode, &flight.work)) {
-            Some((Mode::Anywhere, Work::Keys(asks))) if asks.len() == replies.len() => asks.clone(),
+            Some((Mode::Anywhere | Mode::Onward, Work::Keys(asks)))
+                if asks.len() == replies.len() =>
+            {
+                asks.clone()
+            }
             // Whose client follows redirects itself.
             _ => return Some(replies),
         };

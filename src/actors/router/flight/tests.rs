@@ -8,7 +8,7 @@ use super::sweeps::Sweeping;
 use super::*;
 use crate::actors::group::event::Lead;
 use crate::ids::Term;
-use crate::kv::{Command, Reply, ReplyError};
+use crate::kv::{Command, Redirect, Reply, ReplyError};
 use crate::net::message::{Ask, Wanted};
 use crate::raft::Role;
 use crate::shard::{Table, local_plan};
@@ -237,6 +237,24 @@ fn on_the_cluster_port_a_unit_waits_for_a_leader_and_is_told_where_it_is() {
         let now = router.shared().mono();
         router.0.borrow_mut().send(unit, MonoMillis(now.0 + LEADERLESS_MILLIS));
         assert_eq!(ticket.await[0].outcome, not_done(None), "it may take for ever");
+    });
+}
+
+#[test]
+fn on_the_cluster_port_a_unit_follows_its_bucket_if_its_client_is_to_stay() {
+    actix_rt::System::new().block_on(async {
+        let (router, key) = (router(), Bytes::from_static(b"k"));
+        led_by(&router, Some(NodeId(1)));
+        let bucket = crate::shard::bucket_of(&key);
+        let away = Outcome::Done(vec![Reply::Redirect(Redirect::NotHere { bucket })]);
+        for (mode, goes_on_to) in [(Mode::Here, None), (Mode::Onward, Some(Target::Bucket(bucket)))]
+        {
+            let ask = Ask { command: Command::Get { key: key.clone() }, session: None };
+            let _ticket = router.submit([(Target::Group(GroupId(3)), Work::Keys(vec![ask]))], mode);
+            let unit = UnitId(router.0.borrow().last_unit);
+            router.answered(vec![Answer { unit, outcome: away.clone() }]);
+            assert_eq!(router.0.borrow().flights.get(&unit).map(|it| it.target), goes_on_to);
+        }
     });
 }
 
