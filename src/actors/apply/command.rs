@@ -184,17 +184,19 @@ pub struct Holdings {
 }
 
 impl Holdings {
+    /// The epoch in which the group serves a bucket, if it does.
+    pub(crate) fn epoch_of(&self, bucket: Bucket) -> Option<Epoch> {
+        let run = self.owned.iter().find(|(run, _)| (run.first..=run.last).contains(&bucket));
+        run.map(|(_, epoch)| *epoch)
+    }
+
     /// Buckets of which the group has missed that they came or left, as one that was recovered may have.
     #[must_use]
     pub fn missed(&self, group: GroupId, table: &Table) -> usize {
-        let own = |bucket| {
-            let run = self.owned.iter().find(|(run, _)| (run.first..=run.last).contains(&bucket));
-            run.map(|(_, epoch)| *epoch)
-        };
         let is_missed = |bucket: &Bucket| {
             let owner = table.owners.get(*bucket);
             let settled = owner.actual.filter(|actual| owner.desired == Some(actual.group));
-            settled.is_some_and(|actual| match own(*bucket) {
+            settled.is_some_and(|actual| match self.epoch_of(*bucket) {
                 Some(epoch) => actual.group != group && epoch < actual.epoch,
                 None => actual.group == group && self.moves.number_of(*bucket).is_none(),
             })

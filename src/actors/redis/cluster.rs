@@ -32,7 +32,7 @@ pub(super) struct Waits {
 async fn redirect(router: &Router, bucket: Bucket, waits: &mut Waits) -> Option<ReplyError> {
     let begun = Instant::now();
     loop {
-        if router.leads(bucket) {
+        if router.leads(bucket) || finds_here(router, bucket) {
             return None;
         }
         if !is_on_its_way(router, bucket) {
@@ -72,6 +72,20 @@ pub(super) fn follows(router: &Router, bucket: Bucket) -> bool {
     };
     router.shared().replica(group).is_some()
         || router.leader(group).is_some_and(|leader| router.follows(leader))
+}
+
+/// Whether the bucket has come to a group that is led here, which the router knows from then on. A leader that has not
+/// seen it come would send the client to the old owner, and that back here, until the stewards' next step.
+fn finds_here(router: &Router, bucket: Bucket) -> bool {
+    let (shared, Some(routing)) = (router.shared(), router.routing()) else { return false };
+    if let Some(group) = routing.table().owners.get(bucket).desired
+        && let Some(replica) = shared.replica(group).filter(|replica| replica.board.leads())
+        && let Some(epoch) = replica.board.holdings().epoch_of(bucket)
+    {
+        shared.finding.hints.learn(bucket, group, epoch, routing.table());
+        return router.leads(bucket);
+    }
+    false
 }
 
 /// Until the new owner has told the old one that it serves the bucket, it would send the client back.
@@ -249,11 +263,60 @@ pub(super) async fn ask_about(caller: &Caller, bucket: Bucket, command: Command)
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::actors::apply::Holdings;
+    use crate::actors::board::{Board, Replica};
+    use crate::actors::group::event::Lead;
+    use crate::actors::group::message::GroupMessage;
+    use crate::ids::{Epoch, Term};
+    use crate::raft::Role;
+    use crate::shard::{Actual, BucketRange, Routing, Table, local_plan};
+    use actix::{Actor, Context, Handler};
+    use std::sync::Arc;
+
+    struct Deaf;
+
+    impl Actor for Deaf {
+        type Context = Context<Self>;
+    }
+
+    impl Handler<GroupMessage> for Deaf {
+        type Result = ();
+
+        fn handle(&mut self, _: GroupMessage, _: &mut Context<Self>) {}
+    }
+
+    #[test]
+    fn a_leader_that_has_not_seen_a_bucket_come_does_not_send_its_clients_back() {
+        actix_rt::System::new().block_on(async {
+            let (shared, bucket) = (Arc::new(Shared::new(NodeId(1))), Bucket(7));
+            let mut table = Table::found(&local_plan(3, 2)).unwrap();
+            table.owners.change(|owners| {
+                owners[7].actual = Some(Actual { group: GroupId(1), epoch: Epoch(1) });
+                owners[7].desired = Some(GroupId(2));
+            });
+            shared.set_routing(Arc::new(Routing::new(Arc::new(table))));
+            let replicas = [(GroupId(1), 2, Role::Follower), (GroupId(2), 1, Role::Leader)];
+            let [_, taker] = replicas.map(|(group, leader, role)| {
+                let board = Arc::new(Board::default());
+                board.publish(Lead { group, role, leader: Some(NodeId(leader)), term: Term(1) });
+                let replica = Replica { addr: Deaf.start().recipient(), board: board.clone() };
+                shared.add_replica(group, || replica);
+                board
+            });
+            let router = Router::new(shared, 0, 7);
+            let told = redirect(&router, bucket, &mut Waits::default()).await;
+            assert!(told.is_some_and(|told| told.code == "MOVED"));
+            let owned = vec![(BucketRange { first: bucket, last: bucket }, Epoch(2))];
+            taker.set_holdings(Holdings { owned, ..Holdings::default() });
+            assert_eq!(redirect(&router, bucket, &mut Waits::default()).await, None);
+            assert_eq!(router.group_of(bucket), Some(GroupId(2)));
+        });
+    }
 
     #[test]
     fn commands_that_came_together_pause_once_for_a_bucket_that_is_not_there_yet() {
         actix_rt::System::new().block_on(async {
-            let router = Router::new(std::sync::Arc::new(Shared::new(NodeId(1))), 0, 7);
+            let router = Router::new(Arc::new(Shared::new(NodeId(1))), 0, 7);
             let mut waits = Waits::default();
             let pauses = [(); 2].map(|()| {
                 let told = moved(&router, Redirect::NotYet { bucket: Bucket(1) }, &mut waits);
