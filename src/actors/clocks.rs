@@ -13,8 +13,10 @@ use std::sync::RwLock;
 const FRESH_MILLIS: u64 = 10_000;
 /// Words are counted in runs of about so many; the present run and the one before are the last words.
 const WORDS: u32 = 20;
-/// A distance that changes by more comes from a clock that was set, not from a wait, milliseconds.
-const HELD_UP_MILLIS_MAX: u64 = 1_000;
+/// Words that follow each other more closely were held up together, and count as one, milliseconds.
+const BURST_MILLIS: u64 = 10;
+/// A clock that is set back by more is believed at once, milliseconds.
+const SET_BACK_MILLIS: u64 = 1_000;
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
@@ -23,6 +25,7 @@ pub struct PeerClocks(RwLock<BTreeMap<NodeId, Heard>>);
 #[derive(Clone, Copy, Debug)]
 struct Heard {
     at: MonoMillis,
+    said: UnixMillis,
     /// The peer's clock minus our monotonic one, milliseconds: the most in the present run of words, and in the one before.
     most: [i64; 2],
     words: u32,
@@ -38,19 +41,18 @@ impl PeerClocks {
     /// A peer told its clock.
     pub fn heard(&self, peer: NodeId, clock: UnixMillis, now: MonoMillis) {
         let ahead = distance(clock, now);
-        let first = Heard { at: now, most: [ahead; 2], words: 0 };
+        let first = Heard { at: now, said: clock, most: [ahead; 2], words: 0 };
         let mut all = self.0.write().expect("no panic while held");
         let heard = all.entry(peer).or_insert(first);
-        *heard = if heard.ahead().abs_diff(ahead) > HELD_UP_MILLIS_MAX {
+        // A word that was held up, as when this node was frozen, says no less than the one before.
+        let held_up_max = if clock < heard.said { SET_BACK_MILLIS } else { FRESH_MILLIS };
+        *heard = if heard.ahead().abs_diff(ahead) > held_up_max {
             first
         } else if heard.words == WORDS {
             Heard { most: [ahead, heard.most[0]], ..first }
         } else {
-            Heard {
-                at: now,
-                most: [heard.most[0].max(ahead), heard.most[1]],
-                words: heard.words + 1,
-            }
+            let words = heard.words + u32::from(now.since(heard.at) >= BURST_MILLIS);
+            Heard { most: [heard.most[0].max(ahead), heard.most[1]], words, ..first }
         };
     }
 
@@ -149,16 +151,33 @@ mod tests {
         }
     }
 
+    /// A peer says its time at the first of these moments, which arrives at the second: how far it then seems behind.
+    fn behind(clocks: &PeerClocks, said: u64, came: u64) -> u64 {
+        let (now, wall) = (MonoMillis(NOW.0 + came), UnixMillis(WALL.0 + came));
+        clocks.heard(NodeId(2), UnixMillis(WALL.0 + said), now);
+        wall.0 - clocks.median(NodeId(1), &[NodeId(1), NodeId(2)], wall, now, PAST).unwrap().0
+    }
+
     #[test]
     fn words_that_were_held_up_set_no_clock_back() {
+        for (words, frozen) in (1..=45).flat_map(|it| [(it, 5), (it, 12), (it, 39)]) {
+            let (clocks, thawed) = (PeerClocks::default(), words + frozen);
+            for word in 0..thawed + 5 {
+                let came = if word < words { word } else { word.max(thawed) };
+                assert_eq!(behind(&clocks, word * 100, came * 100 + 1), 1, "{words}, {frozen}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_clock_that_falls_behind_is_followed_and_one_that_is_set_back_at_once() {
         let clocks = PeerClocks::default();
-        let after = |words, behind| {
-            (0..words).for_each(|_| clocks.heard(NodeId(2), UnixMillis(WALL.0 - behind), NOW));
-            WALL.0 - clocks.median(NodeId(1), &[NodeId(1), NodeId(2)], WALL, NOW, PAST).unwrap().0
-        };
-        assert_eq!([after(WORDS, 1), after(WORDS, 500), after(1, 1)], [1, 1, 1]);
-        assert_eq!(after(3 * WORDS, 500), 500, "it is behind");
-        assert_eq!(after(1, 9_000), 9_000, "it was set");
+        behind(&clocks, 0, 0);
+        let seen =
+            Vec::from_iter((1..=60).map(|word| behind(&clocks, word * 100, word * 100 + 500)));
+        assert_eq!((seen[0], seen[59]), (0, 500));
+        assert_eq!(behind(&clocks, 100, 6_600), 6_500);
+        assert_eq!(behind(&clocks, 40_000, 60_000), 20_000, "it was set while it was away");
     }
 
     #[test]
