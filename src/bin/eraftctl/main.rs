@@ -60,7 +60,8 @@ const REMOVING: Duration = Duration::from_secs(20);
 /// The same for one that waits until data has moved.
 const WAITING: Duration = Duration::from_secs(600);
 /// How much longer than its own deadlines a command may take before it is cut off: they give the better message.
-const GRACE: Duration = Duration::from_millis(300);
+/// Those of a call count from when it has found a node, which takes four round trips.
+const GRACE: Duration = Duration::from_secs(1);
 
 fn main() -> ExitCode {
     let matches = Arguments::command().get_matches();
