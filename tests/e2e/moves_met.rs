@@ -87,8 +87,15 @@ fn the_cluster_port_follows_a_move() {
         });
         let _ended = stop.at_end();
         for to in [2, 1, 2, 1, 2, 1] {
+            let mut watcher = nodes.cluster_client(1);
+            assert!(follow(&mut watcher, &["WATCH", &key(0)]).is_ok());
             ctl(nodes, &["move", BUCKET, &to.to_string(), "--wait"]);
             ports_agree(nodes, to);
+            for line in [&format!("GET {}", key(0)), "MULTI", &format!("SET {} v", key(0)), "EXEC"]
+            {
+                let reply = watcher.line(line);
+                assert!(!reply.is_error(), "who watches is sent away: {line}: {reply}");
+            }
             // They have all gone where it is now.
             let aim = counted.load(Ordering::Relaxed) + 100;
             wait_for("the clients go on", || {

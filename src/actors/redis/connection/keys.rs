@@ -54,7 +54,9 @@ impl Connection {
             Command::Within { words, .. } => Some(words.clone()),
             _ => None,
         };
-        let mut stays = self.stays_here(bucket);
+        // EXEC has taken the watches along.
+        let has_watches = command.watched() > 0;
+        let mut stays = has_watches || self.stays_here(bucket);
         if !is_observed
             && !is_forwarded
             && !stays
@@ -67,7 +69,7 @@ impl Connection {
         if let Err(command) = batch.turn.data(&self.caller.router, bucket, command) {
             Box::pin(self.flush(batch, output)).await?;
             // The turn before it may have been served just now.
-            stays = self.stays_here(bucket);
+            stays = has_watches || self.stays_here(bucket);
             let taken = batch.turn.data(&self.caller.router, bucket, command);
             assert!(taken.is_ok(), "an empty turn takes any command");
         }
