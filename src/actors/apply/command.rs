@@ -177,7 +177,7 @@ pub struct Stats {
 /// What a data group owns and what moves, as one replica has applied it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Holdings {
-    /// The buckets that the group serves, as runs of one epoch.
+    /// The buckets that the group serves, as runs of one epoch, in their order.
     pub owned: Vec<(BucketRange, Epoch)>,
     /// What it remembers of its moves.
     pub moves: Moves,
@@ -186,8 +186,8 @@ pub struct Holdings {
 impl Holdings {
     /// The epoch in which the group serves a bucket, if it does.
     pub(crate) fn epoch_of(&self, bucket: Bucket) -> Option<Epoch> {
-        let run = self.owned.iter().find(|(run, _)| (run.first..=run.last).contains(&bucket));
-        run.map(|(_, epoch)| *epoch)
+        let (run, epoch) = self.owned.get(self.owned.partition_point(|it| it.0.last < bucket))?;
+        (run.first <= bucket).then_some(*epoch)
     }
 
     /// Buckets of which the group has missed that they came or left, as one that was recovered may have.

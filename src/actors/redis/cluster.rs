@@ -27,22 +27,33 @@ pub(super) struct Waits {
     was_in_vain: bool,
 }
 
+impl Waits {
+    /// Waits for as long as a bucket is on its way.
+    async fn until_arrival(&mut self, is_on_its_way: impl Fn() -> bool) -> Result<(), ReplyError> {
+        let begun = Instant::now();
+        while is_on_its_way() {
+            self.was_in_vain |= begun.elapsed() >= ON_ITS_WAY;
+            if self.was_in_vain {
+                return Err(ReplyError::not_done("the bucket is on its way to another group"));
+            }
+            tokio::time::sleep(LOOK).await;
+        }
+        Ok(())
+    }
+}
+
 /// On the cluster port: where to ask for this bucket, if not here. While its group has no leader it is
 /// asked for here, and waits.
 async fn redirect(router: &Router, bucket: Bucket, waits: &mut Waits) -> Option<ReplyError> {
-    let begun = Instant::now();
-    loop {
-        if router.leads(bucket) || finds_here(router, bucket) {
-            return None;
-        }
-        if !is_on_its_way(router, bucket) {
-            break;
-        }
-        waits.was_in_vain |= begun.elapsed() >= ON_ITS_WAY;
-        if waits.was_in_vain {
-            return Some(ReplyError::not_done("the bucket is on its way to another group"));
-        }
-        tokio::time::sleep(LOOK).await;
+    if router.leads(bucket) {
+        return None;
+    }
+    let is_leaving = || !router.finds_here(bucket) && is_on_its_way(router, bucket);
+    if let Err(late) = waits.until_arrival(is_leaving).await {
+        return Some(late);
+    }
+    if router.leads(bucket) {
+        return None;
     }
     if router.routing().is_none() {
         return Some(down("the cluster has no table yet"));
@@ -74,20 +85,6 @@ pub(super) fn follows(router: &Router, bucket: Bucket) -> bool {
         || router.leader(group).is_some_and(|leader| router.follows(leader))
 }
 
-/// Whether the bucket has come to a group that is led here, which the router knows from then on. A leader that has not
-/// seen it come would send the client to the old owner, and that back here, until the stewards' next step.
-fn finds_here(router: &Router, bucket: Bucket) -> bool {
-    let (shared, Some(routing)) = (router.shared(), router.routing()) else { return false };
-    if let Some(group) = routing.table().owners.get(bucket).desired
-        && let Some(replica) = shared.replica(group).filter(|replica| replica.board.leads())
-        && let Some(epoch) = replica.board.holdings().epoch_of(bucket)
-    {
-        shared.finding.hints.learn(bucket, group, epoch, routing.table());
-        return router.leads(bucket);
-    }
-    false
-}
-
 /// Until the new owner has told the old one that it serves the bucket, it would send the client back.
 fn is_on_its_way(router: &Router, bucket: Bucket) -> bool {
     let Some(routing) = router.routing() else { return false };
@@ -96,6 +93,12 @@ fn is_on_its_way(router: &Router, bucket: Bucket) -> bool {
     before
         .and_then(|before| router.shared().replica(before))
         .is_some_and(|replica| replica.board.holdings().moves.number_of(bucket).is_some())
+}
+
+/// It was handed to a group that is led here, and that does not serve it yet.
+fn is_coming(router: &Router, bucket: Bucket) -> bool {
+    let replica = router.group_of(bucket).and_then(|group| router.shared().replica(group));
+    replica.is_some_and(|it| it.board.leads() && it.board.holdings().epoch_of(bucket).is_none())
 }
 
 /// Without a replica here the leader is a guess. A node that stops, or has, would be a bad one: its port is
@@ -135,13 +138,17 @@ fn moved_to(bucket: Bucket, cluster_port: &str) -> ReplyError {
 }
 
 /// On the cluster port: what a client is told whose command came when its bucket had just moved. If that
-/// is here again, it asks here again.
+/// is here again, it asks here again, once it will be served: clients follow few redirections.
 pub(super) async fn moved(router: &Router, moved: Redirect, waits: &mut Waits) -> ReplyError {
     if !matches!(moved, Redirect::Moved { .. }) && !std::mem::replace(&mut waits.has_paused, true) {
         tokio::time::sleep(LOOK).await;
     }
-    let elsewhere = redirect(router, moved.bucket(), waits).await;
-    elsewhere.unwrap_or_else(|| led_by(router, moved.bucket(), router.shared().node))
+    let bucket = moved.bucket();
+    if let Err(late) = waits.until_arrival(|| is_coming(router, bucket)).await {
+        return late;
+    }
+    let elsewhere = redirect(router, bucket, waits).await;
+    elsewhere.unwrap_or_else(|| led_by(router, bucket, router.shared().node))
 }
 
 fn down(text: &str) -> ReplyError {
@@ -285,31 +292,52 @@ mod tests {
         fn handle(&mut self, _: GroupMessage, _: &mut Context<Self>) {}
     }
 
+    const BUCKET: Bucket = Bucket(7);
+
+    /// A router whose table has the bucket at this group, and the board of group 2, which alone is led here.
+    fn router(owner: GroupId) -> (Router, Arc<Board>) {
+        let shared = Arc::new(Shared::new(NodeId(1)));
+        let mut table = Table::found(&local_plan(3, 2)).unwrap();
+        let actual = Some(Actual { group: owner, epoch: Epoch(1) });
+        table.owners.change(|owners| owners[usize::from(BUCKET.0)].actual = actual);
+        shared.set_routing(Arc::new(Routing::new(Arc::new(table))));
+        let replicas = [(GroupId(1), 2, Role::Follower), (GroupId(2), 1, Role::Leader)];
+        let [_, led] = replicas.map(|(group, leader, role)| {
+            let board = Arc::new(Board::default());
+            board.publish(Lead { group, role, leader: Some(NodeId(leader)), term: Term(1) });
+            let replica = Replica { addr: Deaf.start().recipient(), board: board.clone() };
+            shared.add_replica(group, || replica);
+            board
+        });
+        (Router::new(shared, 0, 7), led)
+    }
+
+    fn serve(board: &Board) {
+        let owned = vec![(BucketRange { first: BUCKET, last: BUCKET }, Epoch(2))];
+        board.set_holdings(Holdings { owned, ..Holdings::default() });
+    }
+
     #[test]
     fn a_leader_that_has_not_seen_a_bucket_come_does_not_send_its_clients_back() {
         actix_rt::System::new().block_on(async {
-            let (shared, bucket) = (Arc::new(Shared::new(NodeId(1))), Bucket(7));
-            let mut table = Table::found(&local_plan(3, 2)).unwrap();
-            table.owners.change(|owners| {
-                owners[7].actual = Some(Actual { group: GroupId(1), epoch: Epoch(1) });
-                owners[7].desired = Some(GroupId(2));
-            });
-            shared.set_routing(Arc::new(Routing::new(Arc::new(table))));
-            let replicas = [(GroupId(1), 2, Role::Follower), (GroupId(2), 1, Role::Leader)];
-            let [_, taker] = replicas.map(|(group, leader, role)| {
-                let board = Arc::new(Board::default());
-                board.publish(Lead { group, role, leader: Some(NodeId(leader)), term: Term(1) });
-                let replica = Replica { addr: Deaf.start().recipient(), board: board.clone() };
-                shared.add_replica(group, || replica);
-                board
-            });
-            let router = Router::new(shared, 0, 7);
-            let told = redirect(&router, bucket, &mut Waits::default()).await;
+            let (router, led) = router(GroupId(1));
+            let told = redirect(&router, BUCKET, &mut Waits::default()).await;
             assert!(told.is_some_and(|told| told.code == "MOVED"));
-            let owned = vec![(BucketRange { first: bucket, last: bucket }, Epoch(2))];
-            taker.set_holdings(Holdings { owned, ..Holdings::default() });
-            assert_eq!(redirect(&router, bucket, &mut Waits::default()).await, None);
-            assert_eq!(router.group_of(bucket), Some(GroupId(2)));
+            serve(&led);
+            assert_eq!(redirect(&router, BUCKET, &mut Waits::default()).await, None);
+            assert_eq!(router.group_of(BUCKET), Some(GroupId(2)));
+        });
+    }
+
+    #[test]
+    fn a_client_is_not_told_to_ask_here_again_before_its_bucket_is_served() {
+        actix_rt::System::new().block_on(async {
+            let (router, led) = router(GroupId(2));
+            let mut waits = Waits { has_paused: true, was_in_vain: true };
+            let not_yet = Redirect::NotYet { bucket: BUCKET };
+            assert_eq!(moved(&router, not_yet, &mut waits).await.code, "TRYAGAIN");
+            serve(&led);
+            assert_eq!(moved(&router, not_yet, &mut waits).await.code, "MOVED");
         });
     }
 

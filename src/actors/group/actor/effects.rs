@@ -44,10 +44,10 @@ impl GroupActor {
         }
         if !effects.apply.is_empty() {
             self.count(&effects.apply);
-            let items = effects.apply;
+            let (items, driver) = (effects.apply, self.core.as_ref().map(|core| &core.driver));
             let awaited = self.seed.kind == PayloadKind::Config
                 || items.iter().any(is_awaited)
-                || self.core.as_ref().is_some_and(|core| core.driver.is_behind());
+                || driver.is_some_and(|driver| driver.is_behind() || driver.is_unsure());
             let work = ApplyCommand::Work { group, generation: self.generation, items };
             if awaited {
                 self.seed.apply.push(work);
@@ -204,7 +204,9 @@ impl GroupActor {
 fn is_awaited(item: &ApplyItem) -> bool {
     match item {
         ApplyItem::Reads { .. } | ApplyItem::LeadEnded => true,
-        ApplyItem::Ahead(_) | ApplyItem::LeadBegan(_) | ApplyItem::Arrived(..) => false,
+        // What a new leader has not applied may have brought buckets, whose clients are sent to it.
+        ApplyItem::LeadBegan(_) => true,
+        ApplyItem::Ahead(_) | ApplyItem::Arrived(..) => false,
         ApplyItem::Entries(entries) => {
             let bytes = entries.iter().map(|(entry, _)| entry.data.len()).sum::<usize>();
             bytes > UNHURRIED_BYTES_MAX || entries.iter().any(|(_, routes)| !routes.is_empty())

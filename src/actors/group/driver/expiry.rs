@@ -86,7 +86,8 @@ impl Driver {
 
     /// Whether a key may be due of which nothing is known here: its entry is of an earlier leader, perhaps from
     /// before a stop of hours, and not applied yet.
-    fn is_unsure(&self) -> bool {
+    #[must_use]
+    pub fn is_unsure(&self) -> bool {
         self.raft.applied_index() < self.inherited
             && self.kind == PayloadKind::Keys
             // The tick would hide that planted bug.

@@ -58,6 +58,19 @@ impl Router {
         inner.answerer(Target::Bucket(bucket)) == Some(inner.shared.node)
     }
 
+    /// The same, after a look at what the groups that are led here serve. A new leader has not seen the bucket come:
+    /// until the stewards' next step it would send clients to the old owner, and that sends them back.
+    pub(crate) fn finds_here(&self, bucket: Bucket) -> bool {
+        let inner = self.fresh();
+        let Some(routing) = &inner.routing else { return false };
+        for (group, board) in inner.boards.iter().filter(|(_, board)| board.leads()) {
+            if let Some(epoch) = board.holdings().epoch_of(bucket) {
+                inner.shared.finding.hints.learn(bucket, *group, epoch, routing.table());
+            }
+        }
+        inner.answerer(Target::Bucket(bucket)) == Some(inner.shared.node)
+    }
+
     /// Whether a read of this bucket may be answered by an observer here.
     #[must_use]
     pub fn observes(&self, bucket: Bucket) -> bool {
