@@ -15,8 +15,8 @@ const FRESH_MILLIS: u64 = 10_000;
 const WORDS: u32 = 20;
 /// Words that follow each other more closely were held up together, and count as one, milliseconds.
 const BURST_MILLIS: u64 = 10;
-/// A clock that is set back by more is believed at once, milliseconds.
-const SET_BACK_MILLIS: u64 = 1_000;
+/// A clock that was set by more is believed at once, milliseconds.
+const SET_MILLIS: u64 = 1_000;
 
 /// See the module's first lines.
 #[derive(Debug, Default)]
@@ -25,7 +25,8 @@ pub struct PeerClocks(RwLock<BTreeMap<NodeId, Heard>>);
 #[derive(Clone, Copy, Debug)]
 struct Heard {
     at: MonoMillis,
-    said: UnixMillis,
+    /// Its last word, unless that came over an earlier connection.
+    said: Option<UnixMillis>,
     /// The peer's clock minus our monotonic one, milliseconds: the most in the present run of words, and in the one before.
     most: [i64; 2],
     words: u32,
@@ -38,15 +39,22 @@ impl Heard {
 }
 
 impl PeerClocks {
+    /// There is a new connection to a peer, whose clock may have been set meanwhile.
+    pub fn connected(&self, peer: NodeId) {
+        if let Some(heard) = self.0.write().expect("no panic while held").get_mut(&peer) {
+            heard.said = None;
+        }
+    }
+
     /// A peer told its clock.
     pub fn heard(&self, peer: NodeId, clock: UnixMillis, now: MonoMillis) {
         let ahead = distance(clock, now);
-        let first = Heard { at: now, said: clock, most: [ahead; 2], words: 0 };
+        let first = Heard { at: now, said: Some(clock), most: [ahead; 2], words: 0 };
         let mut all = self.0.write().expect("no panic while held");
         let heard = all.entry(peer).or_insert(first);
         // A word that was held up, as when this node was frozen, says no less than the one before.
-        let held_up_max = if clock < heard.said { SET_BACK_MILLIS } else { FRESH_MILLIS };
-        *heard = if heard.ahead().abs_diff(ahead) > held_up_max {
+        let may_be_held_up = heard.said.is_some_and(|said| said <= clock);
+        *heard = if !may_be_held_up && heard.ahead().abs_diff(ahead) > SET_MILLIS {
             first
         } else if heard.words == WORDS {
             Heard { most: [ahead, heard.most[0]], ..first }
@@ -160,7 +168,7 @@ mod tests {
 
     #[test]
     fn words_that_were_held_up_set_no_clock_back() {
-        for (words, frozen) in (1..=45).flat_map(|it| [(it, 5), (it, 12), (it, 39)]) {
+        for (words, frozen) in (1..=45).flat_map(|it| [(it, 5), (it, 12), (it, 120)]) {
             let (clocks, thawed) = (PeerClocks::default(), words + frozen);
             for word in 0..thawed + 5 {
                 let came = if word < words { word } else { word.max(thawed) };
@@ -177,6 +185,7 @@ mod tests {
             Vec::from_iter((1..=60).map(|word| behind(&clocks, word * 100, word * 100 + 500)));
         assert_eq!((seen[0], seen[59]), (0, 500));
         assert_eq!(behind(&clocks, 100, 6_600), 6_500);
+        clocks.connected(NodeId(2));
         assert_eq!(behind(&clocks, 40_000, 60_000), 20_000, "it was set while it was away");
     }
 

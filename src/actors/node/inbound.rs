@@ -384,6 +384,7 @@ impl Inbound for NodeInbound {
         self.shared.peers.links.opened(peer, process(hello, from), self.shared.mono());
         *locked(&self.shared.life.doubled) = Refusals::default();
         self.shared.hub.tardy().connected(peer, self.shared.mono());
+        self.shared.peers.clocks.connected(peer);
         self.shared.life.dismissed.store(false, Relaxed);
         let _ = self.shared.life.barred_by.compare_exchange(peer.0, 0, Relaxed, Relaxed);
         let is_stranger = !self.shared.kinship(peer, hello.incarnation).counts();
