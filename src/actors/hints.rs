@@ -1,6 +1,6 @@
 //! Where buckets have moved that the config table does not know of yet: told by the groups that gave them
-//! away. Of what is heard about a bucket the highest epoch is right; but a group that is recovered may have lost
-//! a hand-off of which it has told.
+//! away, or seen at those that are led here. Of what is heard about a bucket the highest epoch is right; but a group
+//! that is recovered may have lost a hand-off of which it has told.
 
 use crate::ids::{Bucket, Epoch, GroupId};
 use crate::lock::locked;

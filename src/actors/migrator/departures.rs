@@ -52,10 +52,7 @@ fn steps<'a>(before: &'a Holdings, now: &'a Holdings) -> Vec<(u64, &'a Outgoing,
             continue;
         }
         let first = outgoing.ranges.buckets().next();
-        let stays = |bucket: Bucket| {
-            let mut owned = now.owned.iter();
-            owned.any(|(range, _)| range.first <= bucket && bucket <= range.last)
-        };
+        let stays = |bucket: Bucket| now.epoch_of(bucket).is_some();
         match outgoing.phase {
             OutgoingPhase::Moving if first.is_some_and(stays) => {
                 steps.push((number, outgoing, Step::Cancelled));

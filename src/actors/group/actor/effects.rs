@@ -204,7 +204,8 @@ impl GroupActor {
 fn is_awaited(item: &ApplyItem) -> bool {
     match item {
         ApplyItem::Reads { .. } | ApplyItem::LeadEnded => true,
-        // What a new leader has not applied may have brought buckets, whose clients are sent to it.
+        // What a new leader has not applied may have brought buckets, whose clients are sent to it. So the entries
+        // that it commits are awaited, too, while its driver `is_unsure`.
         ApplyItem::LeadBegan(_) => true,
         ApplyItem::Ahead(_) | ApplyItem::Arrived(..) => false,
         ApplyItem::Entries(entries) => {
