@@ -6,7 +6,7 @@
 use super::error::ClientError;
 use crate::codec;
 use crate::kv::{Reply, ReplyError};
-use crate::net::message::{AdminResponse, Outcome, Refusal};
+use crate::net::message::{AdminResponse, DISMISSED, Outcome, Refusal};
 use crate::net::quic::RequestError;
 use crate::net::wire::CloseCode;
 
@@ -46,8 +46,9 @@ pub(super) fn judge(
         Ok(AdminResponse::Executed(outcomes)) if outcomes.len() == commands => {
             Ok(outcomes.into_iter().map(of_outcome).collect())
         }
-        // A node says this before it has done anything, but also when it stops half way.
-        Ok(AdminResponse::Failed(reason)) => Err(again(true, true, reason)),
+        // A node says this before it has done anything, but also when it stops half way. One that
+        // was removed begins nothing.
+        Ok(AdminResponse::Failed(reason)) => Err(again(reason != DISMISSED, true, reason)),
         Ok(_) => Err(unfitting()),
         Err(error) => Err(again(true, true, format!("an answer that cannot be read: {error}"))),
     }
@@ -140,8 +141,10 @@ mod tests {
         assert_eq!(maybe_done(&executed(Outcome::Done(vec![busy]))), Some(false));
         assert_eq!(maybe_done(&judge(Ok([250, 1, 2]), 1).unwrap_err()), Some(true));
         assert_eq!(maybe_done(&executed(Outcome::Done(vec![]))), Some(true));
-        let stopped = AdminResponse::Failed("stopping".into());
-        assert_eq!(maybe_done(&judge(Ok(codec::encode(&stopped)), 1).unwrap_err()), Some(true));
+        for (reason, is_unknown) in [("stopping", true), (DISMISSED, false)] {
+            let failed = codec::encode(&AdminResponse::Failed(reason.into()));
+            assert_eq!(maybe_done(&judge(Ok(failed), 1).unwrap_err()), Some(is_unknown));
+        }
     }
 
     #[test]

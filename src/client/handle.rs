@@ -10,13 +10,13 @@ use super::pace::Pace;
 use super::window::Window;
 use crate::codec;
 use crate::ids::TableVersion;
-use crate::kv::{BY_TIME, Command, Reply, ReplyError};
+use crate::kv::{Command, Reply, ReplyError};
 use crate::net::message::{AdminRequest, AdminResponse, TableAnswer};
 use crate::net::tls::{Identity, Role};
 use crate::time::UnixMillis;
 use bytes::Bytes;
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 /// A client of a cluster; see the [module](super). Cloning gives another handle on the same sessions.
 #[derive(Clone)]
@@ -126,11 +126,11 @@ impl Client {
         for one in open.iter_mut().filter(|one| one.command.is_write()) {
             one.number = Some(self.0.numbers.take(life));
         }
-        let (mut avoid, mut trouble, mut window) = (None, String::new(), Window::ALL);
+        let (mut avoid, mut window) = (None, Window::ALL);
         while !pace.left().is_zero() {
             match nodes.choose(avoid, pace.left()).await {
                 Err(unreached) if unreached.is_final => return Err(unreached.reason),
-                Err(unreached) => trouble = unreached.reason,
+                Err(unreached) => pace.note(unreached.reason),
                 Ok(node) => {
                     let sent = window.of(open.len());
                     let answer = nodes.request(node, frame_of(&open[..sent]), &pace).await;
@@ -138,6 +138,7 @@ impl Client {
                     let verdicts = judge(answer.inspect_err(|it| pace.failed(it)), sent);
                     let verdicts = verdicts.unwrap_or_else(|all| vec![all; sent]);
                     let (before, mut verdicts) = (open.len(), verdicts.into_iter());
+                    let mut trouble = String::new();
                     avoid = None;
                     open.retain_mut(|one| {
                         let Some(verdict) = verdicts.next() else { return true };
@@ -150,6 +151,9 @@ impl Client {
                     if open.is_empty() {
                         return Ok(());
                     }
+                    if !trouble.is_empty() {
+                        pace.note(trouble);
+                    }
                     window.note(before - open.len(), bytes);
                     if open.len() < before {
                         pace.got_on();
@@ -158,7 +162,7 @@ impl Client {
             }
             pace.pause().await;
         }
-        Err(late(self.0.options.timeout, &trouble))
+        Err(pace.late())
     }
 
     /// Of a call that begins now.
@@ -188,7 +192,7 @@ impl Client {
     /// [`ClientError::Unanswered`] when no node can answer: each was asked at least once, or the time of one
     /// call is over.
     pub async fn ask(&self, request: &AdminRequest) -> Result<AdminResponse, ClientError> {
-        let Inner { nodes, options, .. } = &*self.0;
+        let nodes = &self.0.nodes;
         let frame = Bytes::from(codec::encode(request));
         let (mut pace, mut avoid, mut refusals) = (self.pace(), None, 0);
         loop {
@@ -216,22 +220,13 @@ impl Client {
                     }
                 }
             };
+            pace.note(trouble);
             pace.pause().await;
             if pace.left().is_zero() {
-                return Err(ClientError::Unanswered(late(options.timeout, &trouble)));
+                return Err(ClientError::Unanswered(pace.late()));
             }
         }
     }
-}
-
-/// A node that is well says nothing either while a group has no leader.
-fn late(timeout: Duration, trouble: &str) -> String {
-    let question = if trouble.contains(BY_TIME) {
-        "does this machine's clock agree with those of the nodes"
-    } else {
-        "is a majority of the nodes up"
-    };
-    format!("not within {} s: {trouble}; {question}?", timeout.as_secs_f32())
 }
 
 fn wall_millis() -> u64 {
