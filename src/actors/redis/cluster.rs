@@ -48,10 +48,12 @@ async fn redirect(router: &Router, bucket: Bucket, waits: &mut Waits) -> Option<
     if router.leads(bucket) {
         return None;
     }
-    let is_leaving = || !router.finds_here(bucket) && is_on_its_way(router, bucket);
-    if let Err(late) = waits.until_arrival(is_leaving).await {
-        return Some(late);
-    }
+    let arrived = waits.until_arrival(|| is_leaving(router, bucket)).await;
+    arrived.err().or_else(|| led_elsewhere(router, bucket))
+}
+
+/// Where to ask for a bucket that is not on its way, if not here.
+fn led_elsewhere(router: &Router, bucket: Bucket) -> Option<ReplyError> {
     if router.leads(bucket) {
         return None;
     }
@@ -86,8 +88,10 @@ pub(super) fn follows(router: &Router, bucket: Bucket) -> bool {
 }
 
 /// Until the new owner has told the old one that it serves the bucket, it would send the client back.
-fn is_on_its_way(router: &Router, bucket: Bucket) -> bool {
-    let Some(routing) = router.routing() else { return false };
+fn is_leaving(router: &Router, bucket: Bucket) -> bool {
+    let Some(routing) = router.routing().filter(|_| !router.finds_here(bucket)) else {
+        return false;
+    };
     let owner = router.group_of(bucket);
     let before = routing.group_of(bucket).filter(|before| Some(*before) != owner);
     before
@@ -144,10 +148,9 @@ pub(super) async fn moved(router: &Router, moved: Redirect, waits: &mut Waits) -
         tokio::time::sleep(LOOK).await;
     }
     let bucket = moved.bucket();
-    if let Err(late) = waits.until_arrival(|| is_coming(router, bucket)).await {
-        return late;
-    }
-    let elsewhere = redirect(router, bucket, waits).await;
+    let is_on_its_way = || is_leaving(router, bucket) || is_coming(router, bucket);
+    let arrived = waits.until_arrival(is_on_its_way).await;
+    let elsewhere = arrived.err().or_else(|| led_elsewhere(router, bucket));
     elsewhere.unwrap_or_else(|| led_by(router, bucket, router.shared().node))
 }
 
