@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use crate::by_hand::{ByHand, Given};
 use crate::gate;
-use crate::newcomer::{Newcomer, wait_for_nodes};
+use crate::newcomer::{Newcomer, wait_for_link, wait_for_nodes};
 use crate::nodes::NODES;
 use crate::outside;
 use crate::recover::{LOST, SURVIVOR, goes_on};
@@ -186,6 +186,8 @@ fn a_recovered_group_is_heard_though_the_time_of_its_lost_majority_was_ahead() {
     let mut cluster = ByHand::start(gate::half(), LOST.map(|node| (node, clocks.given())).into());
     let fourth = Newcomer::start(&cluster, 4);
     wait_for_nodes(&cluster, 4);
+    // The others could have let it in without the one that is to know it later.
+    wait_for_link(&cluster, SURVIVOR, 4);
     let listen = || {
         let mut listener = fourth.client();
         says(&mut listener, "SUBSCRIBE c", ":1");

@@ -50,22 +50,25 @@ fn nothing_listens_beyond_loopback() {
         })
         .collect();
     let mut seen = BTreeSet::new();
-    for table in ["tcp", "tcp6", "udp", "udp6"] {
-        for line in
-            fs::read_to_string(format!("/proc/net/{table}")).unwrap_or_default().lines().skip(1)
-        {
-            let fields: Vec<&str> = line.split_whitespace().collect();
-            let (host, port) = fields[1].split_once(':').expect("host:port");
-            let port = u16::from_str_radix(port, 16).expect("a hexadecimal port");
-            // 0A is LISTEN, 07 an unconnected UDP socket.
-            if ours.contains(&port) && ["0A", "07"].contains(&fields[3]) {
-                assert_eq!(host, "0100007F", "port {port} in {table}");
-                seen.insert((table, port));
+    // A socket that closes while a table is read hides the line of another.
+    eventually("all ports are seen", || {
+        for table in ["tcp", "tcp6", "udp", "udp6"] {
+            for line in
+                fs::read_to_string(format!("/proc/net/{table}")).unwrap_or_default().lines().skip(1)
+            {
+                let fields: Vec<&str> = line.split_whitespace().collect();
+                let (host, port) = fields[1].split_once(':').expect("host:port");
+                let port = u16::from_str_radix(port, 16).expect("a hexadecimal port");
+                // 0A is LISTEN, 07 an unconnected UDP socket.
+                if ours.contains(&port) && ["0A", "07"].contains(&fields[3]) {
+                    assert_eq!(host, "0100007F", "port {port} in {table}");
+                    seen.insert((table, port));
+                }
             }
         }
-    }
-    assert_eq!(seen.iter().filter(|(table, _)| *table == "tcp").count(), 9, "{seen:?}");
-    assert_eq!(seen.iter().filter(|(table, _)| *table == "udp").count(), 3, "{seen:?}");
+        let count = |kind| seen.iter().filter(|(table, _)| *table == kind).count();
+        (count("tcp"), count("udp")) == (9, 3)
+    });
 }
 
 #[test]

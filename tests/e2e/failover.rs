@@ -10,7 +10,7 @@ use nix::sys::signal::Signal;
 use crate::cluster::Cluster;
 use crate::counting;
 use crate::gate;
-use crate::newcomer::{Newcomer, wait_for_nodes};
+use crate::newcomer::{Newcomer, wait_for_link, wait_for_nodes};
 use crate::nodes::{NODES, Nodes};
 use crate::process;
 use crate::resp::Client;
@@ -88,6 +88,7 @@ fn a_write_is_not_sent_again_for_a_client_whose_time_is_out() {
     // A node that hears nobody takes every closed side for a client that has gone.
     let _company = Newcomer::start(&cluster, 4);
     wait_for_nodes(&cluster, 4);
+    wait_for_link(&cluster, node, 4);
     let names = ["goes", "goes-too", "reads", "stays"];
     let [mut goes, mut goes_too, mut reads, mut stays] = names.map(|name| {
         let mut client = cluster.client(node);

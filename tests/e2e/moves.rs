@@ -16,6 +16,7 @@ use crate::nodes::{NODES, Nodes};
 use crate::outside;
 use crate::reply::Reply;
 use crate::stop::Stop;
+use crate::talk::eventually;
 
 const WRITERS: usize = 6;
 
@@ -229,6 +230,8 @@ fn moves_are_watched_on_a_terminal() {
         String::from_utf8_lossy(&screen).into_owned()
     });
     told_everywhere(&cluster);
+    let come = || ctl(&cluster, &["moves"])["moves"][0]["bytes"].as_u64();
+    eventually("enough has come for the bar to show", || come() >= Some(600_000));
     thread::sleep(Duration::from_millis(2_500));
     ctl(&cluster, &["rate", "unlimited"]);
     assert!(child.wait().expect("it ends").success());

@@ -134,6 +134,13 @@ pub(crate) fn wait_for_nodes(nodes: &Nodes, count: usize) {
     });
 }
 
+/// Waits until a node is connected to a newcomer, which it dials only once its own table has it.
+pub(crate) fn wait_for_link(nodes: &Nodes, node: u16, newcomer: u16) {
+    nodes.wait_for_status("it is connected to the newcomer", LIMIT, |status| {
+        status.node(node).connected.contains(&newcomer)
+    });
+}
+
 /// Waits until the table satisfies.
 pub(crate) fn wait_for_table(nodes: &Nodes, what: &str, holds: impl Fn(&Value) -> bool) -> Value {
     let deadline = Instant::now() + LIMIT;

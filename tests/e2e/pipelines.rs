@@ -67,7 +67,7 @@ fn write_and_publish(cluster: &Cluster) -> bool {
 
 #[test]
 fn transactions_that_publish_go_together_where_they_keep_their_order() {
-    let cluster = Cluster::start_plain(gate::half());
+    let cluster = Cluster::start_plain(gate::half().steady());
     let entries = || entries_of(&cluster, || _ = write_and_publish(&cluster));
     assert!(entries() < TRANSACTIONS / 4);
     eventually("each has its own count", || write_and_publish(&cluster));
@@ -92,10 +92,12 @@ fn messages_and_waits_go_with_the_writes_before_them() {
         let pipeline = format!("PUBLISH c 0\r\n{rounds}GET 1\r\nPUBLISH c 100\r\n");
         client.send(pipeline.as_bytes()).expect("it is taken");
         let replies = Vec::from_iter((0..300).map(|_| client.read().expect("a reply")));
-        for number in 0..=100 {
-            assert_eq!(listener.read().expect("a message").items()[2].text(), number.to_string());
-        }
-        replies.iter().filter(|it| **it == Reply::Integer(1)).count() == 200
+        let heard = [(); 101].map(|()| listener.read().expect("a message").items()[2].text());
+        let are_counted = replies.iter().filter(|it| **it == Reply::Integer(1)).count() == 200;
+        // A node that was not waited for may hear what came by two ways in any order.
+        let is_in_order = (0..=100).map(|number| number.to_string()).eq(heard.iter().cloned());
+        assert!(is_in_order || !are_counted, "{heard:?}");
+        are_counted
     };
     assert!(entries_of(&cluster, || _ = are_counted()) < 25);
     eventually("each is told of its listener", &mut are_counted);

@@ -115,9 +115,10 @@ fn bound() -> BTreeSet<u16> {
 fn a_bound_port_is_seen() {
     let tcp = std::net::TcpListener::bind("127.0.0.1:0").expect("a port");
     let udp = std::net::UdpSocket::bind("127.0.0.1:0").expect("a port");
-    let seen = bound();
     for address in [tcp.local_addr(), udp.local_addr()] {
-        assert!(seen.contains(&address.expect("an address").port()));
+        let port = address.expect("an address").port();
+        // A socket that closes while a table is read hides the line of another.
+        crate::talk::eventually("it is seen", || bound().contains(&port));
     }
 }
 

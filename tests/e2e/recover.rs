@@ -295,7 +295,9 @@ fn a_majority_that_was_removed_and_comes_back_serves_nobody() {
                 && [cluster.http(node), cluster.plain(node)].iter().all(listens)
                 && has_all(cluster.http_get(node, "/metrics").1)
         });
-        let refusal = cluster.client(node).line("SET k v");
+        // Once, within a second, it lets all of its clients go.
+        let set = || cluster.client(node).try_command(&[b"SET", b"k", b"v"]).ok();
+        let refusal = until("it answers", set);
         assert!(refusal.text().contains("removed"), "{refusal}");
         assert_eq!(cluster.http_get(node, "/readyz").0, 503);
         let certs = cluster.folder.join("certs").display().to_string();

@@ -285,7 +285,7 @@ fn without_a_majority_those_lose_their_connection_who_could_not_tell_and_others_
 
 #[test]
 fn nothing_is_popped_for_who_went_while_the_command_was_held_up() {
-    let cluster = Cluster::start_plain(gate::half());
+    let cluster = Cluster::start_plain(gate::half().steady());
     let leader = cluster.wait_until_settled().group(1).leader.expect("somebody leads");
     let node = leader % NODES + 1;
     let mut stays = cluster.client(node);
