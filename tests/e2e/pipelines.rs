@@ -92,11 +92,14 @@ fn messages_and_waits_go_with_the_writes_before_them() {
         let pipeline = format!("PUBLISH c 0\r\n{rounds}GET 1\r\nPUBLISH c 100\r\n");
         client.send(pipeline.as_bytes()).expect("it is taken");
         let replies = Vec::from_iter((0..300).map(|_| client.read().expect("a reply")));
-        let heard = [(); 101].map(|()| listener.read().expect("a message").items()[2].text());
+        let hear = |()| listener.read().expect("a message").items()[2].text().parse();
+        let mut heard: [u64; 101] = [(); 101].map(hear).map(|it| it.expect("a number"));
         let are_counted = replies.iter().filter(|it| **it == Reply::Integer(1)).count() == 200;
         // A node that was not waited for may hear what came by two ways in any order.
-        let is_in_order = (0..=100).map(|number| number.to_string()).eq(heard.iter().cloned());
-        assert!(is_in_order || !are_counted, "{heard:?}");
+        if !are_counted {
+            heard.sort_unstable();
+        }
+        assert!((0..=100).eq(heard), "{heard:?}");
         are_counted
     };
     assert!(entries_of(&cluster, || _ = are_counted()) < 25);
