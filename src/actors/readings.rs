@@ -5,6 +5,9 @@
 //! memory, besides its outline (see [`crate::kv::flow`]), what [`Viewed`] keeps, and [`SORTED_BYTES`] of what is sorted;
 //! and a reader for whose pieces nobody asks any more ends, since its view keeps old rows alive.
 
+#[cfg(test)]
+mod tests;
+
 use crate::actors::apply::{OnView, Source};
 use crate::actors::group::event::ReplyTo;
 use crate::actors::supervision::guarded;
@@ -26,8 +29,14 @@ use std::time::{Duration, Instant};
 const PIECE_BYTES: usize = 256 * 1024;
 /// With so many bytes that are ready, or on their way, a reader waits.
 const AHEAD_BYTES: usize = 2 * PIECE_BYTES;
-/// Readers at a time; others wait for their turn.
-const READERS_MAX: usize = 8;
+/// Readers at a time, beside those that [rest](Pieces::rests); others wait for their turn.
+const ACTIVE_MAX: usize = 8;
+/// The same with those that rest.
+const READERS_MAX: usize = 64;
+/// A client that has not asked for a piece for so long is slow.
+const SLOW: Duration = Duration::from_millis(100);
+/// A reader that keeps more bytes of its reply does not rest.
+const RESTING_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// Whoever waits for a piece hears at least so often that it is still to come.
 const LATER: Duration = Duration::from_secs(1);
 /// Elements and nodes between two looks at the time.
@@ -73,6 +82,20 @@ struct Pieces {
     /// Who has asked last, if at another node, and its process.
     owner: Option<(ReplyTo, BootId)>,
     is_wanted: bool,
+    /// Bytes that the reader keeps besides those that are ready, while it waits for its client.
+    waits_with: Option<usize>,
+}
+
+impl Pieces {
+    fn bytes(&self) -> usize {
+        self.ready.iter().map(Bytes::len).sum()
+    }
+
+    /// Whether its reader waits for a slow client, with little in its hands.
+    fn rests(&self) -> bool {
+        self.asked.elapsed() >= SLOW
+            && self.waits_with.is_some_and(|bytes| bytes + self.bytes() <= RESTING_BYTES_MAX)
+    }
 }
 
 fn answer(tell: &Tell, (to, unit): (ReplyTo, UnitId), outcome: Outcome) {
@@ -113,7 +136,8 @@ impl Readings {
             answer(&self.tell, asker, piece(&Piece::Gone));
             return None;
         }
-        if open.len() >= READERS_MAX {
+        let active = open.values().filter(|reading| !locked(&reading.pieces).rests());
+        if open.len() >= READERS_MAX || active.count() >= ACTIVE_MAX {
             // A node that dies does not say that it wants no more.
             let is_orphan = |reading: &&Arc<Reading>| {
                 let owner = locked(&reading.pieces).owner;
@@ -138,13 +162,13 @@ impl Readings {
                 }
                 drop(rows);
                 if !matches!(told, Ok(true)) {
-                    own.put(&Piece::Gone);
+                    own.put(Piece::Gone, 0);
                 }
                 own.linger();
                 locked(&everyone).remove(&name);
             };
             if std::thread::Builder::new().name("reader".into()).spawn(read).is_err() {
-                reading.put(&Piece::Gone);
+                reading.put(Piece::Gone, 0);
                 locked(&all).remove(&name);
             }
         }))
@@ -160,6 +184,7 @@ impl Reading {
             asked: Instant::now(),
             owner: None,
             is_wanted: true,
+            waits_with: None,
         };
         let mark = RandomState::new().hash_one(()).cast_signed();
         Self { tell, mark, pieces: Mutex::new(pieces), changed: Condvar::new() }
@@ -206,11 +231,12 @@ impl Reading {
         pieces.is_wanted
     }
 
-    /// Makes the next piece ready once there is room for it; whether anybody still wants it.
-    fn put(&self, piece: &Piece) -> bool {
-        let bytes = Bytes::from(codec::encode(piece));
-        let bytes_of = |pieces: &Pieces| pieces.ready.iter().map(Bytes::len).sum::<usize>();
-        let mut pieces = self.wait(|pieces| bytes_of(pieces) >= AHEAD_BYTES);
+    /// Makes the next piece ready once there is room for it; whether anybody still wants it. The reader keeps so many
+    /// bytes for later ones.
+    fn put(&self, piece: Piece, kept: usize) -> bool {
+        let bytes = Bytes::from(codec::encode(&piece));
+        drop(piece);
+        let mut pieces = self.wait(kept + bytes.len(), |pieces| pieces.bytes() >= AHEAD_BYTES);
         pieces.ready.push_back(bytes);
         self.serve(&mut pieces);
         pieces.is_wanted
@@ -218,17 +244,19 @@ impl Reading {
 
     /// After the last piece: it may be asked for again.
     fn linger(&self) {
-        drop(self.wait(|_| true));
+        drop(self.wait(0, |_| true));
     }
 
-    fn wait(&self, on: impl Fn(&Pieces) -> bool) -> MutexGuard<'_, Pieces> {
+    fn wait(&self, kept: usize, on: impl Fn(&Pieces) -> bool) -> MutexGuard<'_, Pieces> {
         let mut pieces = locked(&self.pieces);
+        pieces.waits_with = Some(kept);
         while pieces.is_wanted && on(&pieces) {
             let left = PATIENCE.saturating_sub(pieces.asked.elapsed());
             pieces.is_wanted &= !left.is_zero();
             let woken = self.changed.wait_timeout(pieces, left);
             pieces = woken.unwrap_or_else(PoisonError::into_inner).0;
         }
+        pieces.waits_with = None;
         pieces
     }
 
@@ -246,8 +274,8 @@ impl Reading {
             return false;
         }
         match told {
-            Told::Short(reply) => self.put(&Piece::Whole(reply)),
-            Told::All => self.put(&teller.take_part(true)),
+            Told::Short(reply) => self.put(Piece::Whole(reply), 0),
+            Told::All => self.put(teller.take_part(true), 0),
             Told::BrokenOff => return false,
         };
         true
@@ -263,6 +291,8 @@ struct Teller<'a> {
     head: Cell<Option<Head>>,
     part: RefCell<Vec<Reply>>,
     bytes: Cell<usize>,
+    /// Bytes of the outline, or the room for sorting.
+    kept: Cell<usize>,
 }
 
 impl<'a> Teller<'a> {
@@ -275,6 +305,7 @@ impl<'a> Teller<'a> {
             head: Cell::new(None),
             part: RefCell::default(),
             bytes: Cell::new(0),
+            kept: Cell::new(0),
         }
     }
 
@@ -286,7 +317,12 @@ impl<'a> Teller<'a> {
 
 impl Hearer for Teller<'_> {
     fn room(&self) -> usize {
+        self.keeps(SORTED_BYTES);
         SORTED_BYTES
+    }
+
+    fn keeps(&self, bytes: usize) {
+        self.kept.set(self.kept.get().max(bytes));
     }
 
     fn waits(&self) -> bool {
@@ -299,7 +335,8 @@ impl Hearer for Teller<'_> {
 
     fn hears(&self, part: Reply) -> bool {
         if self.is_wanted.get() && self.bytes.get() >= PIECE_BYTES {
-            self.is_wanted.set(self.reading.put(&self.take_part(false)));
+            let kept = self.kept.get() + part.bytes();
+            self.is_wanted.set(self.reading.put(self.take_part(false), kept));
         }
         match (self.has_begun.replace(true), part) {
             (false, Reply::Begins(head)) => self.head.set(Some(head)),
@@ -309,167 +346,5 @@ impl Hearer for Teller<'_> {
             }
         }
         self.waits()
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::ids::Index;
-    use crate::kv::flow::Shape;
-    use crate::kv::{Command, EntryBuilder, Genesis, Words};
-    use crate::rows::RowGeneration;
-    use crate::store::state::{Flaky, ModelStore, Overlay, StateStore};
-    use crate::time::UnixMillis;
-    use std::sync::mpsc::{Receiver, channel};
-
-    const SOURCE: Source = Source {
-        group: GroupId(1),
-        rows: RowGeneration(1),
-        now: UnixMillis(1_000),
-        ahead: 0,
-        applied: Index(1),
-    };
-    const ASKER: (ReplyTo, UnitId) = (ReplyTo::Worker(0), UnitId(7));
-
-    fn words(line: &[&str]) -> Words {
-        let words = line.iter().map(|word| Bytes::copy_from_slice(word.as_bytes()));
-        Words::new(words.collect()).expect("a command")
-    }
-
-    /// A store with a list of so many elements of 1,000 bytes.
-    fn store(elements: usize) -> ModelStore {
-        let element = "e".repeat(1_000);
-        store_after([words(&[&["RPUSH", "list"][..], &vec![element.as_str(); elements]].concat())])
-    }
-
-    fn store_after(commands: impl IntoIterator<Item = Words>) -> ModelStore {
-        let store = ModelStore::default();
-        let mut overlay = Overlay::new(Arc::new(store.clone()));
-        let genesis = Genesis::of_everything();
-        let mut machine = Machine::create(SOURCE.group, SOURCE.rows, &mut overlay, &genesis);
-        let mut entry = EntryBuilder::new(UnixMillis(1));
-        commands.into_iter().for_each(|words| entry.push(&Command::Words(words), None));
-        machine.apply(&mut overlay, Index(1), &entry.finish()).expect("they are applied");
-        machine.flush_meta(&mut overlay);
-        let frozen = overlay.freeze().expect("rows");
-        store.write(&[frozen.batch]).expect("a store in memory");
-        store
-    }
-
-    struct Client {
-        readings: Readings,
-        heard: Receiver<Answer>,
-        life: Arc<Mutex<Option<BootId>>>,
-        reply: u64,
-    }
-
-    impl Client {
-        fn new() -> Self {
-            let (send, heard) = channel();
-            let send = Mutex::new(send);
-            let tell = move |_, answer| drop(locked(&send).send(answer));
-            let life = Arc::new(Mutex::new(Some(BootId(1))));
-            let told = life.clone();
-            let readings =
-                Readings::new(Arc::new(tell), Box::new(move |_| *locked(&told)), Arc::new(drop));
-            Self { readings, heard, life, reply: 0 }
-        }
-
-        fn ask(&self, store: &ModelStore, line: &[&str], number: Option<u32>) -> Vec<Reply> {
-            let wanted = Wanted { reply: self.reply, words: words(line), number };
-            if let Some(begin) = self.readings.ask(ASKER, SOURCE, wanted) {
-                begin(store.view());
-            }
-            let answer = self.heard.recv_timeout(Duration::from_secs(20)).expect("an answer");
-            match answer.outcome {
-                Outcome::Done(replies) => replies,
-                other => panic!("{other:?}"),
-            }
-        }
-
-        fn piece(&self, store: &ModelStore, line: &[&str], number: u32) -> Piece {
-            self.ask(store, line, Some(number)).last().expect("a reply").decode().expect("a piece")
-        }
-    }
-
-    #[test]
-    fn a_long_list_comes_whole_and_piece_by_piece() {
-        let (store, client) = (store(2_000), Client::new());
-        let line = ["LRANGE", "list", "0", "-1"];
-        let (mut count, mut number) = (0, 0);
-        loop {
-            let piece = client.piece(&store, &line, number);
-            assert_eq!(piece, client.piece(&store, &line, number), "it may be asked for again");
-            let Piece::Part { head, elements, is_last } = piece else { panic!("{piece:?}") };
-            let begins = Head { shape: Shape::Array, elements: 2_000 };
-            assert_eq!(head, (number == 0).then_some(begins));
-            count += elements.len();
-            number += 1;
-            if is_last {
-                break;
-            }
-        }
-        assert!(count == 2_000 && number > 5, "{count} elements in {number} pieces");
-        assert_eq!(client.ask(&store, &line, None), [Reply::Ok]);
-        assert_eq!(client.piece(&store, &line, number), Piece::Gone, "nothing is kept of it");
-    }
-
-    #[test]
-    fn members_that_are_looked_up_share_their_nodes_and_a_slow_disk_is_asked_ahead() {
-        let add = |key, count| {
-            let members = Vec::from_iter((0..count).map(|at| format!("member:{at}")));
-            words(&Vec::from_iter(["SADD", key].into_iter().chain(members.iter().map(|it| &**it))))
-        };
-        let store = store_after([add("some", 2_000), add("more", 17_000)]).slow(true);
-        for line in [&["SDIFF", "some", "more"][..], &["SRANDMEMBER", "more", "-8000"]] {
-            let (flaky, client) =
-                (Flaky { store: store.clone(), ..Flaky::default() }, Client::new());
-            let (flaky, wanted) =
-                (Arc::new(flaky), Wanted { reply: 0, words: words(line), number: None });
-            assert!(Reading::new(client.readings.tell).read(
-                SOURCE,
-                &wanted,
-                &Viewed::new(flaky.as_view())
-            ));
-            let asked = flaky.asked.lock().unwrap();
-            let [reads, announced] = ['r', 'a'].map(|kind| asked.matches(kind).count());
-            assert!((100..1_000).contains(&reads), "{line:?}: {reads}");
-            assert!(announced > reads / 2, "{line:?}: {announced} of {reads}");
-        }
-    }
-
-    #[test]
-    fn two_readers_of_one_name_have_different_marks() {
-        let (store, line) = (store(2_000), ["LRANGE", "list", "0", "-1"]);
-        let [one, other] = [Client::new(), Client::new()]
-            .map(|client| [0, 1].map(|number| client.ask(&store, &line, Some(number)).remove(0)));
-        assert!(one[0] == one[1] && other[0] == other[1] && one != other, "{one:?}, {other:?}");
-    }
-
-    #[test]
-    fn readers_for_a_process_that_is_gone_make_room() {
-        let (store, line) = (store(10), ["LRANGE", "list", "0", "-1"]);
-        let mut client = Client::new();
-        for reply in 0..=READERS_MAX {
-            client.reply = reply as u64;
-            assert_eq!(client.piece(&store, &line, 0) == Piece::Later, reply == READERS_MAX);
-        }
-        *locked(&client.life) = Some(BootId(2));
-        let begun = Instant::now();
-        while client.piece(&store, &line, 0) == Piece::Later {
-            assert!(begun.elapsed() < PATIENCE / 2, "they wait for their time to end");
-            std::thread::yield_now();
-        }
-    }
-
-    #[test]
-    fn what_is_no_list_comes_as_it_is() {
-        let (store, client) = (store(10), Client::new());
-        let piece = client.piece(&store, &["HGETALL", "list"], 0);
-        assert!(matches!(piece, Piece::Whole(Reply::Error(_))), "{piece:?}");
-        client.ask(&store, &["HGETALL", "list"], None);
-        let piece = client.piece(&store, &["SMEMBERS", "nothing"], 0);
-        assert_eq!(piece, Piece::Whole(Reply::Set(Vec::new())));
     }
 }

@@ -34,6 +34,9 @@ pub trait Hearer {
     /// Bytes that may be kept in memory to bring elements into an order.
     fn room(&self) -> usize;
 
+    /// So many bytes stay in memory until the reply is told.
+    fn keeps(&self, _bytes: usize) {}
+
     /// It goes on; `false` if nobody waits any more.
     fn waits(&self) -> bool;
 
@@ -58,6 +61,7 @@ pub(in crate::kv) fn tell(hearer: &dyn Hearer, run: impl Fn(&dyn Outlet) -> Repl
     if !is_long(&outline) {
         return Told::Short(outline);
     }
+    hearer.keeps(outline.bytes());
     let mut parts = VecDeque::new();
     take_apart(outline, &mut parts);
     let has_gaps = parts.iter().any(|(_, is_gap)| *is_gap);

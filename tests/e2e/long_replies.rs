@@ -146,6 +146,22 @@ fn a_long_pipeline_may_be_written_before_any_reply_is_read() {
 }
 
 #[test]
+fn clients_that_take_nothing_of_their_long_replies_do_not_hold_up_that_of_another() {
+    let cluster = Cluster::start_plain(gate::half());
+    let (mut writer, element) = (cluster.client(1), "e".repeat(1_000));
+    // Far more than the sockets hold.
+    let push = [&["RPUSH", "list"][..], &[element.as_str(); 1_000]].concat();
+    (0..20).for_each(|_| assert!(!writer.command(&push).is_error()));
+    let mut stalled = Vec::from_iter((0..12).map(|number| cluster.client(number % NODES + 1)));
+    for client in &mut stalled {
+        client.send(&request(&[b"LRANGE", b"list", b"0", b"-1"])).expect("it is taken");
+        client.await_reply().expect("it begins");
+    }
+    assert_eq!(writer.line("LRANGE list 0 1999").items().len(), 2_000);
+    assert_eq!(stalled[0].read().expect("it was not let go").items().len(), 20_000);
+}
+
+#[test]
 fn a_reply_that_has_begun_comes_whole_though_the_lead_moves() {
     // Far more than the sockets hold.
     let elements = || (0..20).map(element);
