@@ -105,6 +105,12 @@ impl Nodes {
                 Ok(Some(Err(error))) => return Err(unreached(&errors, Some(error.to_string()))),
                 Ok(None) if order.is_empty() => return Err(unreached(&errors, None)),
                 Err(_) if Instant::now() >= deadline => {
+                    for error in self.clients.iter().map(|client| client.late()) {
+                        let is_told = errors.contains(&error);
+                        if !is_told && matches!(error, RequestError::Unreachable { .. }) {
+                            errors.push(error);
+                        }
+                    }
                     let names: Vec<&str> =
                         self.clients.iter().map(|client| client.address()).collect();
                     let late = format!("no connection in time; asked {}", names.join(", "));

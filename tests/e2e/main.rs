@@ -83,6 +83,7 @@ mod moves_met;
 mod moves_seen;
 mod moves_size;
 mod multi_key;
+mod names;
 mod native;
 mod observers;
 mod pipelines;

@@ -20,6 +20,7 @@ use std::io;
 use std::net::SocketAddr;
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering::Relaxed};
 use std::time::Duration;
 use tokio::sync::Mutex;
 use tokio::time::{sleep_until, timeout, timeout_at};
@@ -116,6 +117,8 @@ pub struct Client {
     /// One per address family, made when needed.
     quinn: [Mutex<Option<quinn::Endpoint>>; 2],
     standing: Mutex<Option<Connected>>,
+    /// The last dial has got no further than to ask for the addresses of the name.
+    is_unresolved: AtomicBool,
     /// A node reads only so many bytes of requests at a time. Those that wait there fill the connection's window,
     /// so that the rest of those that it has begun to read would never come.
     writing: Mutex<()>,
@@ -145,6 +148,7 @@ impl Client {
             dialing,
             quinn: [Mutex::new(None), Mutex::new(None)],
             standing: Mutex::new(None),
+            is_unresolved: AtomicBool::new(false),
             writing: Mutex::new(()),
         })
     }
@@ -170,8 +174,18 @@ impl Client {
         let standing = timeout(within, self.stand());
         match standing.await {
             Ok(standing) => standing.map(|standing| standing.node),
-            Err(_) => Err(RequestError::TimedOutUnsent(self.address.clone())),
+            Err(_) => Err(self.late()),
         }
+    }
+
+    /// Why there is no connection when the time is over.
+    pub(crate) fn late(&self) -> RequestError {
+        let address = self.address.clone();
+        if self.is_unresolved.load(Relaxed) {
+            let reason = "its name was not resolved in time; check this machine's name servers";
+            return RequestError::Unreachable { address, reason: reason.into() };
+        }
+        RequestError::TimedOutUnsent(address)
     }
 
     /// Sends a request and waits for its answer of one frame.
@@ -235,7 +249,7 @@ impl Client {
                 return Ok(Answers { stream, connection, request, patience, address });
             }
             if !patience.goes_on_by(sent_bytes()) {
-                return Err(RequestError::TimedOutUnsent(address));
+                return Err(self.late());
             }
         }
     }
@@ -301,7 +315,12 @@ impl Client {
             return Ok(standing.clone());
         }
         let address = self.address.clone();
-        match timeout(HANDSHAKE_TIMEOUT, self.dial()).await {
+        // It has the caller's time, not the handshake's: a name server that is down takes 5 s (resolv.conf(5)).
+        self.is_unresolved.store(true, Relaxed);
+        let found = resolve(&address, false).await;
+        self.is_unresolved.store(false, Relaxed);
+        let dial = async { self.dial(found.map_err(GreetError::Lost)?).await };
+        match timeout(HANDSHAKE_TIMEOUT, dial).await {
             Ok(Ok(fresh)) => Ok(standing.insert(fresh).clone()),
             Ok(Err(GreetError::Refused(refusal) | GreetError::RefusedByPeer(refusal))) => {
                 Err(RequestError::Refused { address, refusal })
@@ -311,9 +330,8 @@ impl Client {
         }
     }
 
-    async fn dial(&self) -> Result<Connected, GreetError> {
+    async fn dial(&self, addresses: Vec<SocketAddr>) -> Result<Connected, GreetError> {
         let lost = |error: &dyn std::fmt::Display| GreetError::Lost(error.to_string());
-        let addresses = resolve(&self.address, false).await.map_err(GreetError::Lost)?;
         let (mut ways, mut trouble) = (Vec::new(), None);
         for address in addresses {
             match self.endpoint(address).await {
