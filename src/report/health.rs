@@ -348,6 +348,34 @@ impl<'a> Health<'a> {
         }
     }
 
+    /// The groups that have `node` among their members, as their leaders say. One without a leader cannot say that it
+    /// is without that node, so it counts.
+    #[must_use]
+    pub fn holding(&self, node: NodeId) -> BTreeSet<GroupId> {
+        let holds = |id: &GroupId| {
+            let leading = self.groups[id].leader().map(|(_, leading)| leading);
+            leading.is_none_or(|it| it.voters.contains(&node) || it.learners.contains(&node))
+        };
+        self.table.iter().flat_map(|table| table.groups.keys().copied()).filter(holds).collect()
+    }
+
+    /// Why these groups, if there are any, keep `node` from being empty.
+    #[must_use]
+    pub fn why_held(&self, node: NodeId, groups: &BTreeSet<GroupId>) -> Option<String> {
+        let (led, unled): (Vec<_>, Vec<_>) =
+            groups.iter().partition(|id| self.groups[id].leader().is_some());
+        let member = format!("node {} is still a member of {}", node.0, listed(&led));
+        let problem = |id| Problem::of_group(id, self.leaderless(&self.groups[&id]));
+        let problems = lines(&Vec::from_iter(unled.iter().copied().map(problem))).join("; ");
+        let unknown = format!("no leader tells whether node {} is a member: {problems}", node.0);
+        match (led.is_empty(), unled.is_empty()) {
+            (true, true) => None,
+            (false, true) => Some(member),
+            (true, false) => Some(unknown),
+            (false, false) => Some(format!("{member}, and {unknown}")),
+        }
+    }
+
     /// What would be wrong if `node` stopped now and is not; nothing: it may.
     pub fn obstacles(&self, node: NodeId) -> Vec<Problem> {
         let Some(table) = self.table else {

@@ -5,8 +5,9 @@ use crate::change;
 use crate::reach::{Endpoint, Reach, newest, refused};
 use crate::wait;
 use crate::words::{How, Plan};
-use eraft::ids::{GroupId, NodeId};
+use eraft::ids::NodeId;
 use eraft::net::message::{AdminRequest, AdminResponse};
+use eraft::report::health::Health;
 use eraft::shard::{ConfigCommand, Table};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -16,17 +17,11 @@ const ELECTED: Duration = Duration::from_secs(3);
 
 pub(crate) async fn run(reach: &Reach, node: NodeId, plan: Plan) -> Result<Answer, Trouble> {
     let table = newest(&reach.client().await?).await?;
-    let held = held(reach, &table, node).await?;
-    if table.nodes.contains_key(&node) && !held.is_empty() {
-        let groups: Vec<String> = held.iter().map(ToString::to_string).collect();
-        let why = format!(
-            "node {} is still a member of {}; wait until it is empty (`eraftctl node drain {} --wait`). \
-             A group without a leader counts too: see `eraftctl status`",
-            node.0,
-            groups.join(", "),
-            node.0
-        );
-        return refused(reach, &why);
+    if table.nodes.contains_key(&node)
+        && let Some(why) = held(reach, &table, node).await
+    {
+        let step = format!("`eraftctl node drain {} --wait` tells when it is empty", node.0);
+        return refused(reach, &format!("{why}. {step}"));
     }
     let planned_on = plan.planned_on.unwrap_or(table.version);
     let command = ConfigCommand::RemoveNode { node, planned_on };
@@ -42,18 +37,19 @@ pub(crate) async fn run(reach: &Reach, node: NodeId, plan: Plan) -> Result<Answe
     change::run(reach, command, How { plan, wait: false }).await
 }
 
-/// The groups that would lose a member with this node. The table only says what should be.
-async fn held(reach: &Reach, table: &Table, node: NodeId) -> Result<Vec<GroupId>, Trouble> {
-    let mut held = wait::held(reach, table, node).await?;
+/// Why groups would, or may, lose a member with this node. The table only says what should be.
+async fn held(reach: &Reach, table: &Table, node: NodeId) -> Option<String> {
+    let mut said = wait::statuses(reach, table).await;
+    let mut held = Health::new(Some(table), &said).holding(node);
     // Just after a drain leads change hands, and a group counts until it has a leader again.
     let patience = Instant::now() + ELECTED.min(reach.timeout / 2);
     let is_wanted = table.groups.values().any(|group| group.replicas.contains(&node));
     while !held.is_empty() && !is_wanted && Instant::now() < patience {
         sleep(wait::LOOK).await;
-        let still = wait::held(reach, table, node).await?;
-        held.retain(|group| still.contains(group));
+        said = wait::statuses(reach, table).await;
+        held = &held & &Health::new(Some(table), &said).holding(node);
     }
-    Ok(held)
+    Health::new(Some(table), &said).why_held(node, &held)
 }
 
 /// Asks the node to let its clients go. Its peers hang up when it is removed, and replies that are on their way would

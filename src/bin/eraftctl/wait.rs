@@ -3,10 +3,10 @@
 use crate::answer::{Trouble, say};
 use crate::reach::{Endpoint, Reach, Said, newest};
 use eraft::client::Client;
-use eraft::ids::{GroupId, NodeId};
+use eraft::ids::GroupId;
 use eraft::report::goal::Goal;
+use eraft::report::health::Health;
 use eraft::shard::Table;
-use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 
@@ -48,7 +48,7 @@ async fn watch(
     let (mut told, mut told_at, mut told_paused) = (String::new(), None::<Instant>, false);
     loop {
         let table = newest(client).await?;
-        *left = missing(reach, goal, &table).await?;
+        *left = missing(reach, goal, &table).await;
         let Some(words) = left else { return Ok(()) };
         if *words != told && told_at.is_none_or(|at| at.elapsed() >= TELL) {
             say(words);
@@ -64,12 +64,12 @@ async fn watch(
 }
 
 /// What is not so yet, in words.
-async fn missing(reach: &Reach, goal: &Goal, table: &Table) -> Result<Option<String>, Trouble> {
+async fn missing(reach: &Reach, goal: &Goal, table: &Table) -> Option<String> {
     let (all, left) = goal.buckets_left(table);
     if left > 0 {
         let done = all - left;
         let percent = u64::from(done) * 100 / u64::from(all.max(1));
-        return Ok(Some(format!("{done} of {all} buckets have moved ({percent} %)")));
+        return Some(format!("{done} of {all} buckets have moved ({percent} %)"));
     }
     if !goal.led.is_empty() {
         let said = statuses(reach, table).await;
@@ -80,42 +80,17 @@ async fn missing(reach: &Reach, goal: &Goal, table: &Table) -> Result<Option<Str
             })
         };
         if let Some(group) = goal.led.iter().find(|group| !is_led(group)) {
-            return Ok(Some(format!("group {} has no leader yet", group.0)));
+            return Some(format!("group {} has no leader yet", group.0));
         }
     }
     for node in &goal.empty {
-        let held = held(reach, table, *node).await?;
-        if !held.is_empty() {
-            let groups: Vec<String> = held.iter().map(|group| group.0.to_string()).collect();
-            return Ok(Some(format!(
-                "node {} is still a member of {} groups, or they have no leader to ask: {}",
-                node.0,
-                held.len(),
-                groups.join(", ")
-            )));
+        let said = statuses(reach, table).await;
+        let health = Health::new(Some(table), &said);
+        if let Some(why) = health.why_held(*node, &health.holding(*node)) {
+            return Some(why);
         }
     }
-    Ok(None)
-}
-
-/// The groups that have `node` among their members, as their leaders say.
-///
-/// A group without a leader cannot say it is without that node, so it counts.
-pub(crate) async fn held(
-    reach: &Reach,
-    table: &Table,
-    node: NodeId,
-) -> Result<Vec<GroupId>, Trouble> {
-    let said = statuses(reach, table).await;
-    let mut groups: BTreeSet<GroupId> = table.groups.keys().copied().collect();
-    for status in said.iter().filter_map(|(_, status)| status.as_ref().ok()) {
-        for one in status.groups.iter().filter(|one| one.role == "leader") {
-            if !one.voters.contains(&node) && !one.learners.contains(&node) {
-                groups.remove(&one.group);
-            }
-        }
-    }
-    Ok(groups.into_iter().collect())
+    None
 }
 
 /// All nodes of the table.

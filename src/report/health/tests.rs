@@ -97,6 +97,27 @@ fn a_dead_node_is_named_once_and_the_others_must_stay() {
 }
 
 #[test]
+fn a_node_is_held_by_the_groups_that_have_it_and_by_those_that_cannot_tell() {
+    let table = cluster();
+    let held = |said: &[Said], node| {
+        let health = Health::new(Some(&table), said);
+        health.why_held(NodeId(node), &health.holding(NodeId(node)))
+    };
+    let mut said = whole();
+    assert_eq!(held(&said, 3).unwrap(), "node 3 is still a member of g0, g1, g2");
+    assert_eq!(held(&said, 4), None);
+    (1..=3).for_each(|node| drop(status(&mut said, node).groups.pop()));
+    let unknown = held(&said, 4).unwrap();
+    assert!(
+        unknown.starts_with("no leader tells whether node 4 is a member: group 2: has no living")
+    );
+    assert!(unknown.contains("eraftctl recover"), "{unknown}");
+    assert!(
+        held(&said, 3).unwrap().starts_with("node 3 is still a member of g0, g1, and no leader")
+    );
+}
+
+#[test]
 fn a_replica_that_is_behind_or_cut_off_does_not_stand_in_for_another() {
     let mut behind = whole();
     status(&mut behind, 1).groups[2].progress[0].matched = Index(10);
