@@ -21,17 +21,20 @@ fn each_command_of_redis_is_served_or_stands_in_the_manual_with_a_reason() {
     let rows = chapter
         .lines()
         .take_while(|line| !line.starts_with('#'))
-        .filter_map(|line| line.strip_prefix("| `")?.split_once("` | "));
-    let told = rows
-        .filter(|(_, reason)| reason.len() > 10)
-        .map(|(name, _)| name.to_lowercase().replace(' ', "|"));
-    assert_eq!(told.collect::<Vec<_>>(), MISSING);
+        .filter_map(|line| line.strip_prefix("| `")?.strip_suffix(" |")?.split_once("` | "));
+    let (mut client, mut told) = (Cluster::shared().client(1), Vec::new());
+    for (name, reason) in rows {
+        let error = client.line(&format!("{name} word")).to_string();
+        assert!(error.contains("ERR unknown ") && error.contains(reason), "{name}: {error}");
+        told.push(name.to_lowercase().replace(' ', "|"));
+    }
+    assert_eq!(told, Vec::from_iter(MISSING.iter().map(|(name, _)| *name)));
     let Some(redis) = Redis::start() else { return };
     let all = Client::connect(&redis.address).expect("it listens").line("COMMAND LIST");
     let all = all.items().iter().map(|name| name.text()).chain(NEW_IN_7_2.map(String::from));
     let missing: BTreeSet<_> =
         all.filter(|name| Found::by_full_name(name.as_bytes()).is_none()).collect();
-    assert_eq!(Vec::from_iter(missing), MISSING);
+    assert_eq!(Vec::from_iter(missing), told);
 }
 
 #[test]

@@ -195,7 +195,8 @@ impl Selector {
 fn check_name(is_allowed: bool, name: &str) -> Result<(), &'static str> {
     let is_category =
         name.strip_prefix('@').is_some_and(|it| category::by_name(it.as_bytes()) != 0);
-    let is_missing = name.split('|').take(1).chain([name]).any(|name| MISSING.contains(&name));
+    let is_missing =
+        name.split('|').take(1).chain([name]).any(|name| MISSING.iter().any(|it| it.0 == name));
     if is_category || is_missing || Found::by_full_name(name.as_bytes()).is_some() {
         return Ok(());
     }

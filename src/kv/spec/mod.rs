@@ -17,4 +17,5 @@ pub use facts::{KeySpec, Name, Spec, category, flag};
 pub use introspection::{Found, help, key_flags};
 pub use missing::MISSING;
 pub(super) use missing::lacks_subcommand;
+pub(crate) use missing::why_missing;
 pub use table::{COMMANDS, lookup, lookup_subcommand};

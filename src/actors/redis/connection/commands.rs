@@ -12,7 +12,7 @@ use crate::kv::parse::{
     ClientCommand, ConnectionCommand, Parsed, Resolved, ServerCommand, parse_at_port, put_in_order,
     resolve,
 };
-use crate::kv::spec::Name;
+use crate::kv::spec::{Name, why_missing};
 use crate::kv::{Command, News, Reply, ReplyError};
 use crate::net::resp::Request;
 use crate::net::turnstile;
@@ -47,7 +47,7 @@ impl Connection {
             last = found;
             let admitted = match resolved {
                 Ok(found) => self.admit(found, words, &mut batch, output).await?.map(|()| found),
-                Err(error) => Err(error),
+                Err(error) => Err(explained(error, words)),
             };
             let is_rejected = admitted.is_err();
             let database = self.database();
@@ -264,6 +264,12 @@ impl Connection {
         }
         Ok(true)
     }
+}
+
+/// Tells why a command of Redis is unknown here. Redis' own words stay in front: clients go by them.
+fn explained(error: ReplyError, words: &[Bytes]) -> ReplyError {
+    let Some(why) = why_missing(words) else { return error };
+    ReplyError::err(format!("{} (Not served by eraft. {why})", error.text.trim_end()))
 }
 
 /// Whether it may ask other nodes, and answer much: what came before it does not wait for that.
