@@ -37,6 +37,8 @@ const READERS_MAX: usize = 64;
 const SLOW: Duration = Duration::from_millis(100);
 /// A reader that keeps more bytes of its reply does not rest.
 const RESTING_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// About what a command keeps of each key that it goes through: a leaf, and the way to it.
+const KEY_BYTES: usize = 4 * 1024;
 /// Whoever waits for a piece hears at least so often that it is still to come.
 const LATER: Duration = Duration::from_secs(1);
 /// Elements and nodes between two looks at the time.
@@ -269,6 +271,7 @@ impl Reading {
         };
         machine.set_ahead(source.ahead);
         let teller = Teller::of(self);
+        teller.keeps(wanted.words.bytes() + wanted.words.keys().count() * KEY_BYTES);
         let told = machine.flow(rows, &wanted.words, source.now, &teller);
         if rows.has_failed() || !teller.is_wanted.get() {
             return false;
@@ -291,7 +294,7 @@ struct Teller<'a> {
     head: Cell<Option<Head>>,
     part: RefCell<Vec<Reply>>,
     bytes: Cell<usize>,
-    /// Bytes of the outline, or the room for sorting.
+    /// Bytes that the command keeps until it is done, about.
     kept: Cell<usize>,
 }
 
@@ -322,7 +325,7 @@ impl Hearer for Teller<'_> {
     }
 
     fn keeps(&self, bytes: usize) {
-        self.kept.set(self.kept.get().max(bytes));
+        self.kept.set(self.kept.get().saturating_add(bytes));
     }
 
     fn waits(&self) -> bool {
@@ -335,7 +338,7 @@ impl Hearer for Teller<'_> {
 
     fn hears(&self, part: Reply) -> bool {
         if self.is_wanted.get() && self.bytes.get() >= PIECE_BYTES {
-            let kept = self.kept.get() + part.bytes();
+            let kept = self.kept.get().saturating_add(part.bytes());
             self.is_wanted.set(self.reading.put(self.take_part(false), kept));
         }
         match (self.has_begun.replace(true), part) {

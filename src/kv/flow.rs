@@ -61,7 +61,8 @@ pub(in crate::kv) fn tell(hearer: &dyn Hearer, run: impl Fn(&dyn Outlet) -> Repl
     if !is_long(&outline) {
         return Told::Short(outline);
     }
-    hearer.keeps(outline.bytes());
+    // Its parts take more than they count, and the second run makes them again.
+    hearer.keeps(6 * outline.bytes());
     let mut parts = VecDeque::new();
     take_apart(outline, &mut parts);
     let has_gaps = parts.iter().any(|(_, is_gap)| *is_gap);

@@ -152,10 +152,15 @@ fn two_readers_of_one_name_have_different_marks() {
 fn readers_of_slow_clients_make_room_for_others_unless_they_keep_much() {
     let large = "e".repeat(RESTING_BYTES_MAX);
     let large = store_after([words(&["RPUSH", "list", &large, &large])]);
+    let name = |at| format!("{at:01500}");
+    let consumer = |at| words(&["XGROUP", "CREATECONSUMER", "s", "g", &name(at)]);
+    let group = words(&["XGROUP", "CREATE", "s", "g", "$", "MKSTREAM"]);
+    let consumers = store_after([group].into_iter().chain((0..1_000).map(consumer)));
     for (store, line, most) in [
         (store(2_000), &["LRANGE", "list", "0", "-1"][..], READERS_MAX),
         (store(2_000), &["SORT", "list", "ALPHA"], ACTIVE_MAX),
         (large, &["LRANGE", "list", "0", "-1"], ACTIVE_MAX),
+        (consumers, &["XINFO", "STREAM", "s", "FULL"], ACTIVE_MAX),
     ] {
         let mut client = Client::new();
         (0..most).for_each(|_| client.begin_another(&store, line));
