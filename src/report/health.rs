@@ -366,7 +366,12 @@ impl<'a> Health<'a> {
             groups.iter().partition(|id| self.groups[id].leader().is_some());
         let member = format!("node {} is still a member of {}", node.0, listed(&led));
         let problem = |id| Problem::of_group(id, self.leaderless(&self.groups[&id]));
-        let problems = lines(&Vec::from_iter(unled.iter().copied().map(problem))).join("; ");
+        // It may be this machine that reaches nobody.
+        let is_silent =
+            |it: &Problem| it.node.is_some_and(|node| !self.nodes.contains_key(&NodeId(node)));
+        let silent = self.troubled_nodes().into_iter().filter(is_silent);
+        let problems = Vec::from_iter(silent.chain(unled.iter().copied().map(problem)));
+        let problems = lines(&problems).join("; ");
         let unknown = format!("no leader tells whether node {} is a member: {problems}", node.0);
         match (led.is_empty(), unled.is_empty()) {
             (true, true) => None,

@@ -1,7 +1,7 @@
 //! Clients that name their nodes while the name server is slow.
 
 use std::fs;
-use std::net::UdpSocket;
+use std::net::{Ipv4Addr, UdpSocket};
 use std::process::{Command, Output};
 use std::thread;
 use std::time::Duration;
@@ -14,8 +14,12 @@ use crate::stop::Stop;
 
 /// Longer than a handshake may take.
 const DELAY: Duration = Duration::from_secs(4);
-/// Of the name server. Its port cannot be chosen.
-const HOST: &str = "127.53.53.53";
+
+/// Of the name server. Its port cannot be chosen, and tests may run twice at a time.
+fn host() -> Ipv4Addr {
+    let [.., high, low] = std::process::id().to_be_bytes();
+    Ipv4Addr::new(127, 53, high, low)
+}
 
 /// Answers each question late: with 127.0.0.1 if it is for an address of IPv4 (RFC 1035, 4.1).
 fn serve_names(socket: &UdpSocket, stop: &Stop) {
@@ -41,7 +45,7 @@ fn serve_names(socket: &UdpSocket, stop: &Stop) {
 /// Runs `eraftctl` where that is the only name server.
 fn ctl(cluster: &Nodes, words: &[&str]) -> Output {
     let settings = tempfile::NamedTempFile::new().expect("a temporary file");
-    fs::write(&settings, format!("nameserver {HOST}\noptions timeout:30\n"))
+    fs::write(&settings, format!("nameserver {}\noptions timeout:30\n", host()))
         .expect("it is written");
     let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-c", r#"mount --bind "$0" /etc/resolv.conf && exec "$@""#]);
@@ -56,7 +60,9 @@ fn a_slow_name_server_is_waited_for_or_named() {
     if !may_mount.is_ok_and(|output| output.status.success()) {
         return outside::skipped("permission to make a namespace of mounts (run as root)");
     }
-    let socket = UdpSocket::bind((HOST, 53)).expect("the port of name servers");
+    let Ok(socket) = UdpSocket::bind((host(), 53)) else {
+        return outside::skipped("free port 53 on loopback");
+    };
     let (cluster, stop) = (Cluster::shared(), Stop::new());
     thread::scope(|scope| {
         let _stops = stop.at_end();
@@ -64,7 +70,7 @@ fn a_slow_name_server_is_waited_for_or_named() {
         let patient = ctl(&cluster, &["--timeout", "60", "query"]);
         assert!(patient.status.success(), "{}", text(&patient));
         for word in ["query", "status"] {
-            let told = text(&ctl(&cluster, &["--timeout", "2", word]));
+            let told = text(&ctl(&cluster, &["--timeout", "3", word]));
             assert!(told.contains("its name was not resolved in time"), "{word}: {told}");
         }
     });

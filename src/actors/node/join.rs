@@ -20,6 +20,8 @@ use tokio::sync::watch;
 
 /// How long a node that is asked may take.
 const PATIENCE: Duration = Duration::from_secs(5);
+/// The same for a connection to it, with the look-up of its name behind two name servers that are down.
+const CONNECTING: Duration = Duration::from_secs(15);
 /// Between two questions.
 const AGAIN: Duration = Duration::from_millis(500);
 
@@ -75,7 +77,10 @@ pub(super) async fn ask(
     let client = Client::new(address, identity, None, None).map_err(|error| again(&error))?;
     let client = client.of_process(birthplace.info.incarnation, birthplace.boot);
     let question = async |request: AdminRequest| -> Result<AdminResponse, Trouble> {
-        let answer = client.request(codec::encode(&request), PATIENCE).await;
+        let answer = match client.connect(CONNECTING).await {
+            Ok(_) => client.request(codec::encode(&request), PATIENCE).await,
+            Err(error) => Err(error),
+        };
         let answer = answer.map_err(|error| match &error {
             RequestError::Refused { refusal, .. } if refusal.code == CloseCode::Barred => {
                 Trouble::Final(refusal.to_string())

@@ -30,6 +30,8 @@ const ANY_NODE: &str = "node.eraft";
 /// Larger requests are written one after the other, bytes. Of the others as many as may be open fill half of a
 /// node's smallest window.
 const SMALL_BYTES_MAX: usize = 32 * 1024;
+/// A name server is not blamed for a look-up that has had less time.
+const LOOKUP_SLOW: Duration = Duration::from_millis(250);
 
 /// Why there is no client.
 #[derive(Debug, thiserror::Error)]
@@ -117,7 +119,7 @@ pub struct Client {
     /// One per address family, made when needed.
     quinn: [Mutex<Option<quinn::Endpoint>>; 2],
     standing: Mutex<Option<Connected>>,
-    /// The last dial has got no further than to ask for the addresses of the name.
+    /// The last look-up of its name was slow, and has not ended.
     is_unresolved: AtomicBool,
     /// A node reads only so many bytes of requests at a time. Those that wait there fill the connection's window,
     /// so that the rest of those that it has begun to read would never come.
@@ -315,10 +317,7 @@ impl Client {
             return Ok(standing.clone());
         }
         let address = self.address.clone();
-        // It has the caller's time, not the handshake's: a name server that is down takes 5 s (resolv.conf(5)).
-        self.is_unresolved.store(true, Relaxed);
-        let found = resolve(&address, false).await;
-        self.is_unresolved.store(false, Relaxed);
+        let found = self.look_up().await;
         let dial = async { self.dial(found.map_err(GreetError::Lost)?).await };
         match timeout(HANDSHAKE_TIMEOUT, dial).await {
             Ok(Ok(fresh)) => Ok(standing.insert(fresh).clone()),
@@ -328,6 +327,20 @@ impl Client {
             Ok(Err(GreetError::Lost(reason))) => Err(RequestError::Unreachable { address, reason }),
             Err(_) => Err(RequestError::Unreachable { address, reason: "no answer".to_owned() }),
         }
+    }
+
+    /// It has the caller's time, not the handshake's: a name server that is down takes 5 s (resolv.conf(5)).
+    async fn look_up(&self) -> Result<Vec<SocketAddr>, String> {
+        let mut lookup = pin!(resolve(&self.address, false));
+        let found = match timeout(LOOKUP_SLOW, &mut lookup).await {
+            Ok(found) => found,
+            Err(_) => {
+                self.is_unresolved.store(true, Relaxed);
+                lookup.await
+            }
+        };
+        self.is_unresolved.store(false, Relaxed);
+        found
     }
 
     async fn dial(&self, addresses: Vec<SocketAddr>) -> Result<Connected, GreetError> {

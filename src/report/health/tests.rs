@@ -115,6 +115,10 @@ fn a_node_is_held_by_the_groups_that_have_it_and_by_those_that_cannot_tell() {
     assert!(
         held(&said, 3).unwrap().starts_with("node 3 is still a member of g0, g1, and no leader")
     );
+    silence(&mut said, 2);
+    assert!(
+        held(&said, 4).unwrap().contains("member: node 2: does not answer: no answer; group 2")
+    );
 }
 
 #[test]
