@@ -78,18 +78,36 @@ fn readers_of_a_group_that_is_away_leave_their_places_when_they_give_up() {
     assert!(began.elapsed() < REQUEST_TIMEOUT, "they have stayed until their time-out");
 }
 
+/// Clients of node 1 that do not read the value of `large`, until some wait for room.
+fn fill_the_room(cluster: &Cluster, watcher: &mut Client) -> Vec<Client> {
+    assert!(watcher.command(&["SET", "large", &"x".repeat(8_000_000)]).is_ok());
+    let mut holders = Vec::new();
+    eventually("the room is full", || {
+        holders.push(ask(cluster, 1, "GET large\r\n"));
+        thread::sleep(Duration::from_millis(50));
+        info(watcher, "clients_waiting_for_memory") > 1
+    });
+    holders
+}
+
+#[test]
+fn small_reads_of_new_connections_do_not_wait_for_the_room_of_large_ones() {
+    let cluster = Cluster::start_plain(gate::half());
+    let mut watcher = cluster.client(1);
+    says(&mut watcher, "MSET small 1 other 2", "+OK");
+    says(&mut watcher, "RPUSH list 3", "1");
+    let mut holders = fill_the_room(&cluster, &mut watcher);
+    says(&mut cluster.client(1), "GET small", "1");
+    assert_eq!(cluster.client(1).line("MGET other none list").items()[0].text(), "2");
+    assert!(info(&mut watcher, "clients_waiting_for_memory") > 1, "the large ones still wait");
+    assert_eq!(holders[0].read().expect("it was not let go").text().len(), 8_000_000);
+}
+
 #[test]
 fn a_write_that_waits_for_the_room_of_a_read_is_not_done_for_a_client_whose_time_is_out() {
     let cluster = Cluster::start_plain(gate::half());
     let (mut stays, read) = (cluster.client(1), request(&[b"GET", b"large"]));
-    assert!(stays.command(&["SET", "large", &"x".repeat(8_000_000)]).is_ok());
-    // They do not read.
-    let mut holders = Vec::new();
-    eventually("the room is full", || {
-        holders.push(ask(&cluster, 1, &read));
-        thread::sleep(Duration::from_millis(50));
-        info(&mut stays, "clients_waiting_for_memory") > 1
-    });
+    let holders = fill_the_room(&cluster, &mut stays);
     let mut goes = ask(&cluster, 1, [read, request(&[b"SET", b"state", b"old"])].concat());
     thread::sleep(Duration::from_secs(1));
     // It keeps the other side open, so that nothing but the node's own care ends its connection.

@@ -16,7 +16,7 @@ mod tests;
 
 use super::sizes::Brought;
 use super::texts::Lesson;
-use super::values::{ValueSize, strings_of, values_of};
+use super::values::{ValueSize, string_keys, values_of};
 use crate::actors::router::{Recall, Router, Settled, Target};
 use crate::ids::{Bucket, GroupId};
 use crate::kv::parse::Split;
@@ -221,7 +221,7 @@ impl Turn {
             None => self.begin(target),
         };
         self.values += values;
-        self.strings += strings_of(&command);
+        self.strings += string_keys(&command).len();
         self.is_ordered = is_ordered;
         self.is_brief |= matches!(command, Command::Within { .. });
         self.push(unit, command, bytes);
@@ -247,7 +247,8 @@ impl Turn {
             return Err(split);
         }
         self.values += values;
-        self.strings += split.parts.iter().map(|part| strings_of(&part.command)).sum::<usize>();
+        self.strings +=
+            split.parts.iter().map(|part| string_keys(&part.command).len()).sum::<usize>();
         let mut units = Vec::with_capacity(split.parts.len());
         for (part, target) in split.parts.iter_mut().zip(targets) {
             // The part's command is not needed to join the replies.

@@ -2,6 +2,7 @@
 
 use super::sizes::Brought;
 use crate::kv::{Command, Reply};
+use bytes::Bytes;
 
 /// About how many bytes of values one turn should bring. Well below what a group is ready to answer to
 /// one unit, beyond which it answers with errors.
@@ -65,19 +66,16 @@ pub(super) fn values_of(command: &Command) -> usize {
     }
 }
 
-/// How many of them are strings.
-pub(super) fn strings_of(command: &Command) -> usize {
+/// The keys of those that are strings.
+pub(super) fn string_keys(command: &Command) -> &[Bytes] {
     match command {
-        Command::Words(_)
-        | Command::Within { .. }
-        | Command::Eval(_)
-        | Command::Call { .. }
-        | Command::Limited { .. }
-        | Command::Heard { .. }
-        | Command::Traced(_)
-        | Command::Whole { .. }
-        | Command::Together { .. } => 0,
-        command => values_of(command),
+        Command::Get { key }
+        | Command::GetDel { key }
+        | Command::GetEx { key, .. }
+        | Command::GetRange { key, .. }
+        | Command::Set { key, get: true, .. } => std::slice::from_ref(key),
+        Command::MGet { keys } => keys,
+        _ => &[],
     }
 }
 

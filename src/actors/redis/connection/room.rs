@@ -1,5 +1,8 @@
 //! A turn takes [room](crate::actors::redis::held) for its answers before it asks for them.
 //!
+//! How large strings are is a guess. Who has to wait because of it asks for their lengths: else a few slow clients
+//! of large values would hold up the small reads of all new connections.
+//!
 //! None is kept for a group that is [silent](crate::actors::router::Router::silent_group): a few clients of one that has
 //! lost its majority would have all of it for their ten seconds, again and again, and the other groups nothing.
 
@@ -14,6 +17,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 /// Between two looks at whether a group has fallen silent.
 const LOOK: Duration = Duration::from_millis(100);
+/// Room that clients give back as they should has come by then.
+const DOUBT: Duration = Duration::from_millis(20);
 
 impl Connection {
     /// Waits for room for the next replies of a turn: for `known` bytes at least.
@@ -37,7 +42,7 @@ impl Connection {
         Box::pin(async {
             tokio::select! {
                 biased;
-                () = self.take_room(turn, bytes) => {}
+                () = self.take_room(turn, bytes, known) => {}
                 () = output.given_up_later() => {}
             }
             output.holds_answers = self.answers.is_holding();
@@ -46,10 +51,18 @@ impl Connection {
         .await
     }
 
-    async fn take_room(&mut self, turn: &mut Turn, bytes: usize) {
-        let router = &self.caller.router;
-        while turn.await_silent(router, self.caller.mode()).await {
-            self.answers.hold(bytes).await;
+    async fn take_room(&mut self, turn: &mut Turn, bytes: usize, known: usize) {
+        let (router, mode) = (&self.caller.router, self.caller.mode());
+        while turn.await_silent(router, mode).await {
+            let fewer = async {
+                tokio::time::sleep(DOUBT).await;
+                turn.measure(router, mode).await.map(|it| it.max(known)).filter(|it| *it < bytes)
+            };
+            tokio::select! {
+                biased;
+                () = self.answers.hold(bytes) => {}
+                Some(fewer) = fewer, if known < bytes => self.answers.hold(fewer).await,
+            }
             if turn.targets().all(|target| router.silent_group(target).is_none()) {
                 return;
             }

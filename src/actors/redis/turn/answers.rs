@@ -5,12 +5,15 @@
 
 use super::{Few, Origin, Turn};
 use crate::actors::redis::cluster;
+use crate::actors::redis::values::string_keys;
 use crate::actors::rounds::Round;
 use crate::actors::router::{Mode, Router, Settled, Target, Ticket, trouble_reply};
 use crate::codec;
 use crate::ids::NodeId;
 use crate::kv::{Command, Reply, ReplyError};
+use crate::limits;
 use crate::net::message::{Ask, Outcome, Refusal, UnitId, Work};
+use bytes::Bytes;
 
 impl Turn {
     /// Sends everything off; the replies, in order. No more commands join it. What is held up is not sent again
@@ -63,6 +66,41 @@ impl Turn {
             }
         }
         !self.left.is_empty() || self.targets().next().is_some()
+    }
+
+    /// Asks its groups how many bytes the strings have that it is going to bring; `None` if one does not tell, if they
+    /// are too many for one question, or if it was sent already.
+    pub(in crate::actors::redis) async fn measure(
+        &self,
+        router: &Router,
+        mode: Mode,
+    ) -> Option<usize> {
+        if self.strings > limits::PIPELINE_COMMANDS_MAX || !self.left.is_empty() {
+            return None;
+        }
+        let length =
+            |key: &Bytes| Ask { command: Command::Strlen { key: key.clone() }, session: None };
+        let questions =
+            self.units.iter().filter(|unit| unit.refused.is_none()).filter_map(|unit| {
+                let keys = unit.asks.iter().flat_map(|ask| string_keys(&ask.command));
+                let asks = Vec::from_iter(keys.map(length));
+                (!asks.is_empty()).then_some((unit.target, Work::Keys(asks)))
+            });
+        let (questions, mut bytes) = (Vec::from_iter(questions), 0);
+        if questions.is_empty() {
+            return Some(0);
+        }
+        for settled in router.submit(questions, self.mode(mode)).await {
+            let Outcome::Done(replies) = settled.outcome else { return None };
+            for reply in replies {
+                bytes += match reply {
+                    Reply::Integer(length) => usize::try_from(length).ok()?,
+                    Reply::Error(error) if error.code == "WRONGTYPE" => 0,
+                    _ => return None,
+                };
+            }
+        }
+        Some(bytes)
     }
 
     /// Where commands are to be sent again.
