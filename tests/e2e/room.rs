@@ -41,17 +41,20 @@ fn with_a_lost_group() -> (Cluster, [(u16, String); 2]) {
 #[test]
 fn readers_of_a_group_that_is_away_leave_room_for_the_others() {
     let (mut cluster, [(here, key), (there, lost)]) = with_a_lost_group();
+    // A smaller one would need no room.
+    let value = "v".repeat(40_000);
+    assert!(cluster.client(here).command(&["SET", &key, &value]).is_ok());
     // A node that has just started expects the largest values of new connections: it has room for seven.
     let began = Instant::now();
     let mut readers =
         Vec::from_iter((0..40).map(|_| ask(&cluster, here, format!("GET {lost}\r\n"))));
     let mut both = ask(&cluster, here, format!("GET {lost}\r\nGET {key}\r\n"));
-    says(&mut cluster.client(here), &format!("GET {key}"), &format!("\"{here}\""));
+    assert!(cluster.client(here).line(&format!("GET {key}")).text() == value);
     assert!(began.elapsed() < REQUEST_TIMEOUT, "it has waited for their time-out");
     for reader in readers.iter_mut().chain([&mut both]) {
         assert!(next(reader).starts_with("-CLUSTERDOWN group"));
     }
-    assert_eq!(next(&mut both), format!("\"{here}\""));
+    assert!(both.read().expect("the second reply").text() == value);
 
     let mut reader = ask(&cluster, here, format!("GET {lost}\r\n"));
     cluster.revive(there);

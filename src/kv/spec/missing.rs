@@ -3,7 +3,7 @@
 use super::facts::Spec;
 use bytes::Bytes;
 
-/// Their full names, each with its reason. The rules of a user may name them, so that those written for Redis are taken.
+/// Their full names and reasons. The rules of a user may name them, so that those written for Redis are taken.
 #[rustfmt::skip]
 pub const MISSING: &[(&str, &str)] = &[
     ("acl|load", "There is no file of users: the cluster keeps them."),

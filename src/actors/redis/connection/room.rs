@@ -17,8 +17,8 @@ use tokio::io::{AsyncRead, AsyncWrite};
 
 /// Between two looks at whether a group has fallen silent.
 const LOOK: Duration = Duration::from_millis(100);
-/// Room that clients give back as they should has come by then.
-const DOUBT: Duration = Duration::from_millis(20);
+/// A wait for room that is shorter is not worth a question.
+const DOUBT: Duration = Duration::from_millis(5);
 
 impl Connection {
     /// Waits for room for the next replies of a turn: for `known` bytes at least.

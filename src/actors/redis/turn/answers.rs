@@ -14,6 +14,7 @@ use crate::kv::{Command, Reply, ReplyError};
 use crate::limits;
 use crate::net::message::{Ask, Outcome, Refusal, UnitId, Work};
 use bytes::Bytes;
+use std::collections::BTreeSet;
 
 impl Turn {
     /// Sends everything off; the replies, in order. No more commands join it. What is held up is not sent again
@@ -69,13 +70,16 @@ impl Turn {
     }
 
     /// Asks its groups how many bytes the strings have that it is going to bring; `None` if one does not tell, if they
-    /// are too many for one question, or if it was sent already.
+    /// are too many for one question, if it changes them first, or was sent already.
     pub(in crate::actors::redis) async fn measure(
         &self,
         router: &Router,
         mode: Mode,
     ) -> Option<usize> {
-        if self.strings > limits::PIPELINE_COMMANDS_MAX || !self.left.is_empty() {
+        if self.strings > limits::PIPELINE_COMMANDS_MAX
+            || !self.left.is_empty()
+            || self.units.iter().any(|unit| reads_what_it_writes(&unit.asks))
+        {
             return None;
         }
         let length =
@@ -288,6 +292,19 @@ impl UnitReplies {
     }
 }
 
+/// Whether a string is asked for behind a write that may have made it long.
+fn reads_what_it_writes(asks: &[Ask]) -> bool {
+    let (mut written, mut has_script) = (BTreeSet::new(), false);
+    asks.iter().any(|Ask { command, .. }| {
+        let is_read = string_keys(command).iter().any(|key| has_script || written.contains(key));
+        if command.is_write() {
+            written.extend(command.stored_keys());
+            has_script |= command.has_script();
+        }
+        is_read
+    })
+}
+
 /// How many of these may be one unit. Without a write nothing of it is postponed, and a transaction would not be
 /// repeated with a range before it that is too large.
 fn going_together(asks: &[Ask]) -> usize {
@@ -332,6 +349,17 @@ mod tests {
         };
         assert_eq!(count(vec![exec(), exec(), range(), exec(), range()]), 3);
         assert_eq!(count(vec![range(), exec(), append(1)]), 3);
+    }
+
+    #[test]
+    fn the_length_of_a_string_tells_nothing_behind_a_write_of_it() {
+        let get = |key: &'static str| Command::Get { key: key.into() };
+        let write = || Command::Append { key: "k".into(), value: "v".into() };
+        let is_changed = |commands: [Command; 2]| {
+            reads_what_it_writes(&commands.map(|command| Ask { command, session: None }))
+        };
+        let pairs = [[write(), get("k")], [write(), get("other")], [get("k"), write()]];
+        assert_eq!(pairs.map(is_changed), [true, false, false]);
     }
 
     #[test]
