@@ -24,6 +24,7 @@ fn each_command_of_redis_is_served_or_stands_in_the_manual_with_a_reason() {
         .filter_map(|line| line.strip_prefix("| `")?.strip_suffix(" |")?.split_once("` | "));
     let (mut client, mut told) = (Cluster::shared().client(1), Vec::new());
     for (name, reason) in rows {
+        assert!(reason.len() > 10, "{name} has no reason");
         let error = client.line(&format!("{name} word")).to_string();
         assert!(error.contains("ERR unknown ") && error.contains(reason), "{name}: {error}");
         told.push(name.to_lowercase().replace(' ', "|"));

@@ -152,7 +152,7 @@ fn two_readers_of_one_name_have_different_marks() {
 fn readers_of_slow_clients_make_room_for_others_unless_they_keep_much() {
     let large = "e".repeat(RESTING_BYTES_MAX);
     let large = store_after([words(&["RPUSH", "list", &large, &large])]);
-    let name = |at| format!("{at:01500}");
+    let name = |at| format!("{at:-<1500}");
     let consumer = |at| words(&["XGROUP", "CREATECONSUMER", "s", "g", &name(at)]);
     let group = words(&["XGROUP", "CREATE", "s", "g", "$", "MKSTREAM"]);
     let consumers = store_after([group].into_iter().chain((0..1_000).map(consumer)));
@@ -173,7 +173,11 @@ fn readers_of_slow_clients_make_room_for_others_unless_they_keep_much() {
 fn readers_for_a_process_that_is_gone_make_room() {
     let (store, line) = (store(10), ["LRANGE", "list", "0", "-1"]);
     let mut client = Client::new();
-    (0..READERS_MAX).for_each(|_| client.begin_another(&store, &line));
+    for _ in 0..ACTIVE_MAX {
+        assert_ne!(client.piece(&store, &line, 0), Piece::Later, "so many begin at once");
+        client.reply += 1;
+    }
+    (ACTIVE_MAX..READERS_MAX).for_each(|_| client.begin_another(&store, &line));
     assert_eq!(client.piece(&store, &line, 0), Piece::Later);
     *locked(&client.life) = Some(BootId(2));
     client.begin_another(&store, &line);
