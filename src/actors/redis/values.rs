@@ -47,12 +47,6 @@ impl ValueSize {
 /// How many values a command may bring.
 pub(super) fn values_of(command: &Command) -> usize {
     match command {
-        Command::Get { .. }
-        | Command::GetDel { .. }
-        | Command::GetEx { .. }
-        | Command::GetRange { .. }
-        | Command::Set { get: true, .. } => 1,
-        Command::MGet { keys } => keys.len(),
         Command::Words(words) if !command.grows() => words.may_answer_values().into(),
         Command::Within { .. }
         | Command::Eval(_)
@@ -62,7 +56,7 @@ pub(super) fn values_of(command: &Command) -> usize {
         | Command::Traced(_)
         | Command::Whole { .. } => 1,
         Command::Together { commands, .. } => commands.iter().map(values_of).sum(),
-        _ => 0,
+        command => string_keys(command).len(),
     }
 }
 
