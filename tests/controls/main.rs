@@ -11,6 +11,10 @@ use eraft::controls::{Control, activate};
 use sim::runner::{range, run_all};
 use std::fmt::Write;
 
+/// As in the programs.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+
 /// Within so many seeds each must be found.
 const SEEDS: u64 = 2_000;
 /// Other seeds than those of the simulator's own test.
