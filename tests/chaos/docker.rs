@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use crate::disk::Disk;
-use crate::nodes::{NODES, Nodes};
+use crate::nodes::{ERAFTCTL, NODES, Nodes};
 use crate::shell::{must, run};
 
 const IMAGE: &str = "eraft:chaos";
@@ -45,14 +45,14 @@ impl Cluster {
     fn make_certificates(&self) {
         let folder =
             |name: &str| self.nodes.certs.join(name).to_str().expect("a plain name").to_owned();
-        let (program, authority) = (env!("CARGO_BIN_EXE_eraftctl"), folder("authority"));
-        must(program, &["cert", "init", &authority]);
+        let authority = folder("authority");
+        must(ERAFTCTL, &["cert", "init", &authority]);
         for node in 1..=NODES {
             let (node, out) = (node.to_string(), folder(&node.to_string()));
-            must(program, &["cert", "issue", &authority, "--node", &node, "--out", &out]);
+            must(ERAFTCTL, &["cert", "issue", &authority, "--node", &node, "--out", &out]);
         }
-        must(program, &["cert", "issue", &authority, "--admin", "--out", &folder("admin")]);
-        must(program, &["cert", "issue", &authority, "--client", "--out", &folder("client")]);
+        must(ERAFTCTL, &["cert", "issue", &authority, "--admin", "--out", &folder("admin")]);
+        must(ERAFTCTL, &["cert", "issue", &authority, "--client", "--out", &folder("client")]);
     }
 
     fn run(&self, node: u16, released: Option<&Path>) {

@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 
 use crate::shell::{must, run};
 
+/// The one that goes into the image. Any build may replace that of `target/release` during a run.
+pub(crate) const ERAFTCTL: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/target/static/eraftctl");
 /// All nodes.
 pub(crate) const NODES: u16 = 5;
 /// A cluster that nobody disturbs is well within this time.
@@ -63,7 +65,7 @@ impl Nodes {
         let (certs, endpoints) =
             (certs.to_str().expect("a plain name"), self.endpoints().join(","));
         let words = [&["--certs", certs, "--endpoint", &endpoints], words].concat();
-        run(env!("CARGO_BIN_EXE_eraftctl"), &words)
+        run(ERAFTCTL, &words)
     }
 
     /// The same until it is done, for leaders may be changing.
