@@ -129,9 +129,9 @@ mod tests {
         let Budgets { overlay, row_cache, uncommitted, inflight, log_tail, apply, moves, .. } =
             *budgets;
         // A request is in its connection, in the frame that forwards it or in an entry, and being applied.
-        let requests = 3 * limits::LARGE_REQUEST_BYTES_MAX;
+        let requests = 3 * (limits::LARGE_REQUEST_BYTES_MAX + limits::ASIDE_BYTES);
         // An answer is in memory as it came and as it leaves, and where it was read for another node's clients.
-        let answers = 4 * budgets.answers;
+        let answers = 4 * (budgets.answers + limits::ASIDE_BYTES);
         // Of two groups, one led here: its entries, their frames for two peers, and the log's buffer.
         let groups = 2 * (log_tail + 2 * apply) + 2 * uncommitted + 2 * inflight;
         let memory = requests + answers + overlay + row_cache + groups + moves + 4 * budgets.window;

@@ -111,6 +111,10 @@ pub const BULK_BYTES_UNAUTHENTICATED_MAX: usize = 16 * 1024;
 /// Bytes of large requests that clients may have on their way through a node; further ones wait in their
 /// sockets. Each is in memory several times until it is answered, here and on the nodes that keep it.
 pub const LARGE_REQUEST_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// Bytes of a request or an answer of medium size: a session, a page. The most that memcached takes by default.
+pub const MEDIUM_BYTES_MAX: usize = 1024 * 1024;
+/// Bytes of such requests that go on besides while larger ones wait. Likewise of answers.
+pub const ASIDE_BYTES: usize = 2 * MEDIUM_BYTES_MAX;
 /// Bytes of each part of a node's memory that is seldom used, at most: what Redis allows each client's pipeline
 /// (`client-query-buffer-limit`).
 pub const SELDOM_BYTES_MAX: u64 = 1024 * 1024 * 1024;

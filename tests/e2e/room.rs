@@ -107,6 +107,28 @@ fn small_reads_of_new_connections_do_not_wait_for_the_room_of_large_ones() {
 }
 
 #[test]
+fn values_of_medium_size_pass_clients_that_stall_within_huge_ones() {
+    let cluster = Cluster::start_plain(gate::half());
+    let mut watcher = cluster.client(1);
+    let mut readers = fill_the_room(&cluster, &mut watcher);
+    let waiting = info(&mut watcher, "clients_waiting_for_memory");
+    let upload = request(&[b"SET", b"upload", &vec![b'x'; 8_000_000]]);
+    // More than sockets hold, so it has got room. So will another, and one goes on without.
+    let (most, rest) = upload.split_at(7_999_000);
+    let mut writer = ask(&cluster, 1, most);
+    let _others = Vec::from_iter((0..4).map(|_| ask(&cluster, 1, &upload[..1_000])));
+    eventually("two wait", || info(&mut watcher, "clients_waiting_for_memory") >= waiting + 2);
+
+    let value = "v".repeat(500_000);
+    assert!(cluster.client(1).command(&["SET", "page", &value]).is_ok());
+    assert!(cluster.client(1).line("GET page").text() == value);
+    // Neither has waited until somebody was let go.
+    writer.send(rest).expect("it listens");
+    assert!(writer.read().expect("a reply").is_ok());
+    assert_eq!(readers[0].read().expect("it was not let go").text().len(), 8_000_000);
+}
+
+#[test]
 fn a_write_that_waits_for_the_room_of_a_read_is_not_done_for_a_client_whose_time_is_out() {
     let cluster = Cluster::start_plain(gate::half());
     let (mut stays, read) = (cluster.client(1), request(&[b"GET", b"large"]));

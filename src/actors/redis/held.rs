@@ -5,10 +5,13 @@
 //!
 //! What must always hold:
 //! - room is given to those who wait in turn, for a whole request at once, so far as its headers tell;
+//! - some is set aside for what has a medium size, which thus waits for its like alone: a few clients that stall
+//!   within huge values take all the rest, and more of them are next in turn;
 //! - one request at a time goes on without room. So nobody waits for ever: one request may be larger than all
 //!   room, and all room may be taken by halves of requests (an MSET tells each value's length only when it comes);
 //! - who has room and sends nothing is let go if others wait.
 
+use crate::limits::{ASIDE_BYTES, MEDIUM_BYTES_MAX};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::time::Duration;
@@ -26,10 +29,11 @@ const PATIENCE: Duration = Duration::from_secs(15);
 /// See the module's first lines.
 #[derive(Debug)]
 pub(crate) struct Room {
-    /// Both are given to those who wait in turn.
+    /// Each is given to those who wait in turn.
     pieces: Arc<Semaphore>,
+    aside: Arc<Semaphore>,
     extra: Arc<Semaphore>,
-    /// Of all pieces together.
+    /// Of all pieces together, but for those aside.
     bytes: usize,
     waiting: AtomicUsize,
     patience: Duration,
@@ -40,11 +44,17 @@ impl Room {
     pub(crate) fn new(bytes: usize) -> Self {
         Self {
             pieces: Arc::new(Semaphore::new(bytes / PIECE_BYTES)),
+            aside: Arc::new(Semaphore::new(0)),
             extra: Arc::new(Semaphore::new(1)),
             bytes: bytes / PIECE_BYTES * PIECE_BYTES,
             waiting: AtomicUsize::new(0),
             patience: PATIENCE,
         }
+    }
+
+    /// For so many bytes, and [`ASIDE_BYTES`] more.
+    pub(crate) fn with_aside(bytes: usize) -> Self {
+        Self { aside: Arc::new(Semaphore::new(ASIDE_BYTES / PIECE_BYTES)), ..Self::new(bytes) }
     }
 
     /// Connections that wait.
@@ -79,10 +89,32 @@ impl Drop for Waiting<'_> {
     }
 }
 
+/// Some of one semaphore.
+#[derive(Default)]
+struct Pieces(Option<OwnedSemaphorePermit>);
+
+impl Pieces {
+    fn count(&self) -> usize {
+        self.0.as_ref().map_or(0, OwnedSemaphorePermit::num_permits)
+    }
+
+    fn add(&mut self, more: OwnedSemaphorePermit) {
+        match &mut self.0 {
+            Some(taken) => taken.merge(more),
+            none => *none = Some(more),
+        }
+    }
+
+    fn try_add(&mut self, of: &Arc<Semaphore>, count: u32) -> bool {
+        of.clone().try_acquire_many_owned(count).map(|more| self.add(more)).is_ok()
+    }
+}
+
 /// What one connection has of the room. Gives everything back when dropped.
 pub(super) struct Held {
     room: Arc<Room>,
-    taken: Option<OwnedSemaphorePermit>,
+    taken: Pieces,
+    aside: Pieces,
     /// It goes on without room; its patience runs from then.
     extra: Option<(OwnedSemaphorePermit, Instant)>,
 }
@@ -90,17 +122,17 @@ pub(super) struct Held {
 impl Held {
     /// Nothing yet.
     pub(super) fn new(room: Arc<Room>) -> Self {
-        Self { room, taken: None, extra: None }
+        Self { room, taken: Pieces::default(), aside: Pieces::default(), extra: None }
     }
 
     /// Whether it has taken any room.
     pub(super) fn is_holding(&self) -> bool {
-        self.taken.is_some() || self.extra.is_some()
+        self.pieces() > 0 || self.extra.is_some()
     }
 
     /// All requests that were whole are answered.
     pub(super) fn answered(&mut self) {
-        (self.taken, self.extra) = (None, None);
+        (self.taken, self.aside, self.extra) = Default::default();
     }
 
     /// Whether it has room for so many bytes, or gets it at once.
@@ -109,7 +141,8 @@ impl Held {
         if bytes <= FREE_BYTES || missing == 0 || self.extra.is_some() {
             return true;
         }
-        self.room.pieces.clone().try_acquire_many_owned(missing).map(|more| self.add(more)).is_ok()
+        self.taken.try_add(&self.room.pieces, missing)
+            || (bytes <= MEDIUM_BYTES_MAX && self.aside.try_add(&self.room.aside, missing))
     }
 
     /// Waits until a request of so many bytes, as far as is known, may be read on.
@@ -117,14 +150,16 @@ impl Held {
         if self.try_hold(bytes) {
             return;
         }
-        let room = self.room.clone();
+        let (room, missing) = (self.room.clone(), self.missing(bytes));
         let _waiting = Waiting::new(&room);
         tokio::select! {
             biased;
             // Not if they can never be enough: the first who waits would gather all that come free.
-            more = room.pieces.clone().acquire_many_owned(self.missing(bytes)),
-                if bytes <= room.bytes => {
-                self.add(more.expect("it is never closed"));
+            more = room.pieces.clone().acquire_many_owned(missing), if bytes <= room.bytes => {
+                self.taken.add(more.expect("it is never closed"));
+            }
+            more = room.aside.clone().acquire_many_owned(missing), if bytes <= MEDIUM_BYTES_MAX => {
+                self.aside.add(more.expect("it is never closed"));
             }
             extra = room.extra.clone().acquire_owned() => {
                 self.extra = Some((extra.expect("it is never closed"), Instant::now()));
@@ -132,21 +167,18 @@ impl Held {
         }
     }
 
-    /// Pieces.
-    fn missing(&self, bytes: usize) -> u32 {
-        let have = self.taken.as_ref().map_or(0, OwnedSemaphorePermit::num_permits);
-        u32::try_from(bytes.div_ceil(PIECE_BYTES).saturating_sub(have)).unwrap_or(u32::MAX)
+    fn pieces(&self) -> usize {
+        self.taken.count() + self.aside.count()
     }
 
-    fn add(&mut self, more: OwnedSemaphorePermit) {
-        match &mut self.taken {
-            Some(taken) => taken.merge(more),
-            none => *none = Some(more),
-        }
+    /// Pieces.
+    fn missing(&self, bytes: usize) -> u32 {
+        u32::try_from(bytes.div_ceil(PIECE_BYTES).saturating_sub(self.pieces())).unwrap_or(u32::MAX)
     }
 
     /// Resolves when the client has kept others waiting for too long. To be asked anew after each read.
     pub(super) async fn outstayed(&mut self) {
+        let has_pieces = self.pieces() > 0;
         match &mut self.extra {
             Some((_, since)) => loop {
                 sleep_until(*since + self.room.patience).await;
@@ -155,8 +187,8 @@ impl Held {
                 }
                 *since = Instant::now();
             },
-            None if self.taken.is_none() => std::future::pending().await,
-            None => self.room.crowded().await,
+            None if has_pieces => self.room.crowded().await,
+            None => std::future::pending().await,
         }
     }
 }
@@ -239,6 +271,27 @@ pub(super) mod tests {
         two.answered();
         assert!(is_done(fourth.as_mut()), "it goes on without room");
         assert!(is_done(fifth.as_mut()));
+    }
+
+    #[tokio::test]
+    async fn what_has_a_medium_size_waits_for_its_like_alone() {
+        let room = Arc::new(Room::with_aside(10 * MIB));
+        let [mut one, mut two, mut three, mut late] = [(); 4].map(|()| Held::new(room.clone()));
+        one.hold(10 * MIB).await;
+        two.hold(8 * MIB).await;
+        assert!(!three.try_hold(MEDIUM_BYTES_MAX + 1));
+        let mut third = pin!(three.hold(MEDIUM_BYTES_MAX + 1));
+        assert!(!is_done(third.as_mut()));
+        let mut medium =
+            Vec::from_iter((0..ASIDE_BYTES / MEDIUM_BYTES_MAX).map(|_| Held::new(room.clone())));
+        for held in &mut medium {
+            assert!(held.try_hold(FREE_BYTES + 1) && held.is_holding());
+            assert!(held.try_hold(MEDIUM_BYTES_MAX));
+        }
+        let mut last = pin!(late.hold(MEDIUM_BYTES_MAX));
+        assert!(!is_done(last.as_mut()));
+        medium[0].answered();
+        assert!(!is_done(third.as_mut()) && is_done(last.as_mut()));
     }
 
     #[tokio::test]

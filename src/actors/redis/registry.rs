@@ -134,8 +134,8 @@ impl Registry {
     pub(crate) fn new(connections_max: usize, budgets: &Budgets) -> Self {
         Self {
             connections_max,
-            room: Arc::new(Room::new(LARGE_REQUEST_BYTES_MAX)),
-            answers: Arc::new(Room::new(budgets.answers)),
+            room: Arc::new(Room::with_aside(LARGE_REQUEST_BYTES_MAX)),
+            answers: Arc::new(Room::with_aside(budgets.answers)),
             queued: Arc::new(Room::new(budgets.seldom)),
             pipelines: Arc::new(Room::new(PIPELINES_BYTES_MAX)),
             ahead: AheadRoom::new(budgets.seldom),
