@@ -5,8 +5,8 @@
 //!
 //! What must always hold:
 //! - room is given to those who wait in turn, for a whole request at once, so far as its headers tell;
-//! - some is set aside for what has a medium size, which thus waits for its like alone: a few clients that stall
-//!   within huge values take all the rest, and more of them are next in turn;
+//! - some is set aside, and given only for what has a medium size so far: a few clients that stall within huge
+//!   values take all the rest, and more of them are next in turn. An MSET that grows on keeps what it has of it;
 //! - one request at a time goes on without room. So nobody waits for ever: one request may be larger than all
 //!   room, and all room may be taken by halves of requests (an MSET tells each value's length only when it comes);
 //! - who has room and sends nothing is let go if others wait.
