@@ -78,6 +78,7 @@ controls! {
     ScriptDiffers = "let a script go by the local clock",
     TreeNamesAgain = "name collections from the start again after a start",
     HalfTransaction = "leave out the last command of a transaction",
+    DiscardedStays = "keep the writes of a transaction that is discarded",
     NoSyncs = "take the log for synced and sync nothing",
     RowsBesideDesk = "look at rows while a change of them is still in the hand",
     WitnessWithoutQuorum = "take any witness of a read for a quorum",

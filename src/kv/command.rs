@@ -159,7 +159,7 @@ pub enum Command {
     /// A command on collections.
     Words(Words),
     /// EXEC: nothing comes between these. Answers all replies; or no list, and nothing is done, if one of the keys
-    /// has changed since the moment beside it.
+    /// has changed since the moment beside it; or an error that [discards](super::ReplyError::discards) it.
     Together {
         watched: Vec<(Bytes, u64)>,
         #[serde(deserialize_with = "codec::nested")]

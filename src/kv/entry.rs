@@ -1,7 +1,7 @@
 //! The payload of one entry of a data group: the leader's time, and the commands of many clients.
 //!
 //! ```text
-//! version u8: by the feature level, plus 128 with scripts that may write │ time u64 LE │ record …
+//! version u8: by the feature level, plus 128 if it is revertible │ time u64 LE │ record …
 //! record: 0 │ length u32 LE │ command                          a command
 //!         1 │ session 32 bytes │ length u32 LE │ command       a command under a session
 //!         2                                                    nothing but the time (a tick)
@@ -22,7 +22,7 @@ use serde::de::DeserializeOwned;
 
 /// The version of the entries of a feature level, and of later ones up to the next line. All replicas know that level,
 /// and carry commands out as it says.
-const VERSIONS: [(u8, u32); 33] = [
+const VERSIONS: [(u8, u32); 34] = [
     (2, 1),
     (3, 4),
     (4, 5),
@@ -56,11 +56,14 @@ const VERSIONS: [(u8, u32); 33] = [
     (32, 38),
     (33, 39),
     (34, 40),
+    (35, 41),
 ];
 const NEWEST: u8 = VERSIONS[VERSIONS.len() - 1].0;
 /// In the version of an entry with scripts that may write, from that feature level on.
-const WITH_SCRIPTS: u8 = 0x80;
-pub(super) const WITH_SCRIPTS_LEVEL: u32 = 35;
+const REVERTIBLE: u8 = 0x80;
+pub(super) const REVERTIBLE_LEVEL: u32 = 35;
+/// From this one on also in that of one with transactions that write.
+pub(super) const DISCARDING_LEVEL: u32 = 41;
 const COMMAND: u8 = 0;
 const SESSION_COMMAND: u8 = 1;
 const TICK: u8 = 2;
@@ -132,8 +135,12 @@ impl EntryBuilder {
 
     /// Adds a command.
     pub fn push(&mut self, command: &Command, session: Option<SessionRef>) {
-        if self.level >= WITH_SCRIPTS_LEVEL && command.has_script() && command.is_write() {
-            self.bytes[0] |= WITH_SCRIPTS;
+        let may_fail_halfway = self.level >= REVERTIBLE_LEVEL && command.has_script()
+            || self.level >= DISCARDING_LEVEL
+                && matches!(command, Command::Together { commands, .. }
+                    if !matches!(commands[..], [Command::At(_), _]));
+        if may_fail_halfway && command.is_write() {
+            self.bytes[0] |= REVERTIBLE;
         }
         match session {
             None => self.bytes.push(COMMAND),
@@ -237,7 +244,7 @@ impl Record {
 pub struct EntryReader<'a> {
     time: UnixMillis,
     level: u32,
-    has_scripts: bool,
+    is_revertible: bool,
     rest: &'a [u8],
 }
 
@@ -248,11 +255,11 @@ impl<'a> EntryReader<'a> {
     /// When it is no payload of this version.
     pub fn new(payload: &'a [u8]) -> Result<Self, PayloadError> {
         let (version, rest) = payload.split_first().ok_or(PayloadError::Short)?;
-        let has_scripts = version & WITH_SCRIPTS != 0;
-        let known = VERSIONS.iter().find(|(known, _)| *known == version & !WITH_SCRIPTS);
+        let is_revertible = version & REVERTIBLE != 0;
+        let known = VERSIONS.iter().find(|(known, _)| *known == version & !REVERTIBLE);
         let (_, level) = *known.ok_or(PayloadError::Version(*version))?;
         let (time, rest) = rest.split_first_chunk().ok_or(PayloadError::Short)?;
-        Ok(Self { time: UnixMillis(u64::from_le_bytes(*time)), level, has_scripts, rest })
+        Ok(Self { time: UnixMillis(u64::from_le_bytes(*time)), level, is_revertible, rest })
     }
 
     /// The leader's stamp.
@@ -267,10 +274,10 @@ impl<'a> EntryReader<'a> {
         self.level
     }
 
-    /// Whether it says that it has scripts that may write: then those that fail at a limit are taken back.
+    /// Whether it says that it has scripts or transactions that may write: then those that fail at a limit are taken back.
     #[must_use]
-    pub fn has_scripts(&self) -> bool {
-        self.has_scripts
+    pub fn is_revertible(&self) -> bool {
+        self.is_revertible
     }
 
     fn body<T: DeserializeOwned>(&mut self) -> Result<T, PayloadError> {

@@ -1,6 +1,6 @@
 //! How the errors begin that come of limits which Redis does not have.
 //!
-//! A transaction writes nothing behind one, and a script that fails with one is taken back. They are known by these
+//! A transaction that meets one is discarded, and a script that fails with one is taken back. They are known by these
 //! words, since a script passes on nothing else of an error. So those of [`is_one`], [`is_of_words`] and
 //! [`is_of_batch`] are part of the replicated state machine, and stay as they are.
 

@@ -169,6 +169,20 @@ impl ReplyError {
         )
     }
 
+    /// What EXEC answers if it has done nothing because of this. The words are those of Redis, and part of the
+    /// replicated state machine.
+    #[must_use]
+    pub fn discarding(&self) -> Self {
+        let why = if self.code == "ERR" { self.text.clone() } else { self.to_string() };
+        Self::new("EXECABORT", format!("Transaction discarded because of: {why}"))
+    }
+
+    /// Whether it says that nothing of a transaction was done.
+    #[must_use]
+    pub fn discards(&self) -> bool {
+        self.code == "EXECABORT"
+    }
+
     /// Whether it is a "not done" of one copy of a request only. What a group has kept for a session, all copies get.
     #[must_use]
     pub fn is_of_one_copy(&self) -> bool {

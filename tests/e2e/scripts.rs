@@ -89,6 +89,13 @@ fn a_script_that_is_ended_with_a_queue_in_its_hands_loses_none_of_it() {
     assert_eq!(client.line("LINDEX queue 0").text(), format!("1{job}"));
     assert!(cluster.ctl(&["verify", "1"]).status.success());
     assert!(cluster.log_of(2).contains("a script was ended"));
+    let mut client = cluster.client(3);
+    for words in [&["MULTI"][..], &["DEL", "queue"], &["EVAL", "return ('x'):rep(2^27)", "0"]] {
+        assert!(!client.command(words).is_error());
+    }
+    assert!(client.line("EXEC").text().starts_with("EXECABORT"));
+    assert_eq!(client.line("LLEN queue").integer(), JOBS);
+    assert!(cluster.log_of(3).contains("a script was ended"));
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::gate;
 use crate::newcomer::ran;
 use crate::nodes::NODES;
 use crate::reply::Reply;
-use crate::talk::says;
+use crate::talk::{next, says};
 
 const LIMIT: usize = 8 * 1024 * 1024;
 
@@ -69,6 +69,27 @@ fn the_patterns_of_scans_count_in_a_transaction() {
         let refusal = replies.find(Reply::is_error).expect("no entry could hold them");
         assert!(refusal.text().contains("too large"), "{refusal}");
         says(&mut client, "EXEC", "EXECABORT");
+    }
+}
+
+#[test]
+fn a_transaction_that_meets_the_limit_does_nothing_and_its_pipeline_goes_on() {
+    let cluster = Cluster::start_plain(gate::little());
+    says(&mut cluster.client(1), &format!("SETRANGE log {} x", LIMIT - 1), ":");
+    let one = "INCR done\r\nMULTI\r\nRPUSH jobs a\r\nAPPEND log x\r\nSELECT 1\r\nEXEC\r\n\
+               MULTI\r\nRPUSH jobs b\r\nAPPEND log x\r\nEXEC\r\n";
+    for node in 1..=NODES {
+        let mut client = cluster.client(node);
+        says(&mut client, "SET done 0", "+OK");
+        client.send(one.repeat(10).as_bytes()).expect("it is taken");
+        for done in 1..=10 {
+            let [count, _, _, _, _, first, .., second] = [(); 10].map(|()| next(&mut client));
+            assert_eq!(count, format!(":{done}"));
+            for exec in [first, second] {
+                assert!(exec.starts_with("-EXECABORT") && exec.contains("is larger"), "{exec}");
+            }
+        }
+        says(&mut client, "EXISTS jobs", ":0");
     }
 }
 

@@ -217,6 +217,23 @@ fn a_key_is_copied_anew_after_words_that_only_redis_takes() {
 }
 
 #[test]
+fn a_write_that_meets_a_limit_takes_none_of_its_neighbours_along() {
+    let Some(redis) = Redis::start_with(&AT_ONCE) else { return };
+    let (cluster, mut theirs) = (Cluster::start_plain(gate::half()), client(&redis.address));
+    let (import, _) = follow(&cluster, &redis);
+    let beyond = "SETRANGE log 9000000 x";
+    for line in ["MULTI", "RPUSH l 1", "RPUSH l 2", beyond, "DEL log", "RPUSH l 3", "EXEC"] {
+        assert!(!theirs.line(line).is_error(), "{line}");
+    }
+    process::signal(import.id(), Signal::SIGINT);
+    let output = import.wait_with_output().expect("it ends");
+    let told = text(&output);
+    assert!(output.status.success() && told.contains("on \"log\" is made up"), "{told}");
+    assert!(!told.contains("on \"l\""), "{told}");
+    assert_eq!(cluster.client(1).line("LRANGE l 0 -1"), theirs.line("LRANGE l 0 -1"));
+}
+
+#[test]
 fn what_the_end_may_need_is_tried_at_the_beginning() {
     let flags = [&AT_ONCE[..], &["--rename-command", "PTTL", ""]].concat();
     let Some(redis) = Redis::start_with(&flags) else { return };

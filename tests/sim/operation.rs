@@ -164,9 +164,10 @@ impl Operation {
             Reply::Integer(number) if is_flag => Told::Flag(*number != 0),
             Reply::Integer(number) => Told::Number(*number),
             Reply::Error(error) if error.code == "UNKNOWN" => return Answered::Unknown,
-            Reply::Error(error) if ["TRYAGAIN", "OOM"].contains(&&*error.code) => {
+            Reply::Error(error) if ["TRYAGAIN", "OOM", "EXECABORT"].contains(&&*error.code) => {
                 return Answered::NotDone;
             }
+            Reply::Postponed { .. } => return Answered::NotDone,
             Reply::Error(_) => Told::Refused,
             other => return Answered::Strange(format!("{other:?}")),
         })

@@ -70,12 +70,13 @@ impl Outfit {
                     Command::Del { keys: vec![key.clone()] },
                     words("RPUSH", &key, &[text]),
                 ];
-                // It is ended for its memory, and its whole entry is applied again without it. In every other
-                // transaction only: where it is the last command, nobody would notice that one is left out.
-                if text.bytes().fold(0, u8::wrapping_add).is_multiple_of(2) {
-                    let lines = "redis.call('rpush', KEYS[1], 'never') return ('x'):rep(2^27)";
-                    commands.push(script(&key, lines, &[]));
-                }
+                // It is ended for its memory, and the whole entry is applied again without its transaction.
+                let lines = match text.bytes().fold(0, u8::wrapping_add) % 5 {
+                    0 => Some("redis.call('rpush', KEYS[1], 'never') return ('x'):rep(2^27)"),
+                    1 => Some("return ('x'):rep(2^27)"),
+                    _ => None,
+                };
+                commands.extend(lines.map(|lines| script(&key, lines, &[])));
                 Command::Together { watched: Vec::new(), commands }
             }
             (Self::List, Action::SetIfAbsent(text)) => {

@@ -178,7 +178,7 @@ impl Transaction {
     pub(super) fn abort(&mut self, why: &ReplyError) -> ReplyError {
         self.queue = None;
         self.unwatch();
-        aborted(why)
+        why.discarding()
     }
 
     /// Queues a command, as far as it has been understood.
@@ -277,13 +277,6 @@ impl Transaction {
 /// alone. But one that Redis would carry out discards its transaction: those behind it may count on it.
 pub(super) fn failing(error: ReplyError) -> Result<Parsed, ReplyError> {
     if exceeded::is_of_words(&error.text) { Err(error) } else { Ok(Parsed::Answer(error.into())) }
-}
-
-/// The words are those of Redis.
-fn aborted(why: &ReplyError) -> ReplyError {
-    let why =
-        if why.code == "ERR" { why.text.clone() } else { format!("{} {}", why.code, why.text) };
-    ReplyError::new("EXECABORT", format!("Transaction discarded because of: {why}"))
 }
 
 fn too_large() -> ReplyError {
@@ -403,7 +396,9 @@ impl Form {
     pub(super) fn answer(self, reply: Reply, later: Vec<Reply>) -> Reply {
         let is_retried = |code: &str| matches!(code, "MOVED" | "ASK" | "TRYAGAIN" | "CLUSTERDOWN");
         match (self.shapes, reply) {
-            (_, Reply::Error(why)) if self.is_once && is_retried(&why.code) => aborted(&why).into(),
+            (_, Reply::Error(why)) if self.is_once && is_retried(&why.code) => {
+                why.discarding().into()
+            }
             (Some(shapes), Reply::Array(replies)) => assembled(shapes.into(), replies, later),
             (_, reply) => reply,
         }

@@ -1,6 +1,5 @@
 //! How an entry is applied: its records in their order, each request once.
 
-use super::attempts::Attempts;
 use super::budget::Budget;
 use super::fault::{ApplyError, Fault};
 use super::foresight::FORESEEN_COMMANDS;
@@ -45,7 +44,7 @@ impl Machine {
         self.said.clear();
         let replies = match (!payload.is_empty()).then(|| EntryReader::new(payload)).transpose()? {
             None => Vec::new(),
-            Some(reader) if reader.has_scripts() => self.apply_in_attempts(rows, &reader)?,
+            Some(reader) if reader.is_revertible() => self.apply_in_attempts(rows, &reader)?,
             Some(reader) => self.apply_records(rows, reader)?,
         };
         self.keep_up(rows)?;
@@ -79,7 +78,7 @@ impl Machine {
             for record in records.drain(..) {
                 self.attempts.iter_mut().for_each(|it| it.begin_command(replies.len()));
                 replies.extend(self.apply_record(rows, record?, replies.len())?);
-                if self.attempts.as_ref().is_some_and(Attempts::is_void) {
+                if self.is_void() {
                     return Ok(replies);
                 }
             }

@@ -1,7 +1,6 @@
 //! From a command to the function that carries it out. Every command is named once here.
 
 use super::fault::{Answer, Fault};
-use super::foresight::FORESEEN_COMMANDS;
 use super::state::{Machine, Moment};
 use super::whole::count_reply;
 use crate::controls::{Control, active};
@@ -13,7 +12,6 @@ use crate::kv::spec::flag;
 use crate::kv::{ClusterWide, ScriptCommand, Words, decimal, exceeded, number};
 use crate::rows::Rows;
 use crate::time::UnixMillis;
-use bytes::Bytes;
 
 /// FLUSHDB forgets all keys at once, if there are no more.
 pub const FLUSHED_MAX: u64 = 100_000;
@@ -21,11 +19,6 @@ pub const FLUSHED_MAX: u64 = 100_000;
 const FLUSHED_LEVEL: u32 = 14;
 /// Else it forgets so many at a time, if it cannot forget whole buckets.
 const FORGOTTEN_MAX: usize = 10_000;
-/// From this feature level on a transaction that needs all keys and cannot have them does nothing.
-const WHOLE_LEVEL: u32 = 12;
-/// From this one on a transaction writes nothing behind a command that has met a limit: clients remove what they have
-/// read or copied (LRANGE and LTRIM), and in Redis that cannot have failed.
-const STOPPING_LEVEL: u32 = 23;
 
 impl Machine {
     /// Carries out a command of an entry, or of a transaction, if there is room and time for it.
@@ -171,54 +164,6 @@ impl Machine {
         answer
     }
 
-    /// Carries out commands that go together: nothing comes between them, and an error of one undoes nothing.
-    fn run_together(
-        &mut self,
-        rows: &mut impl Rows,
-        watched: &[(Bytes, u64)],
-        commands: &[Command],
-    ) -> Answer {
-        let mut buckets = Vec::with_capacity(commands.len());
-        commands.iter().for_each(|command| command.add_buckets(&mut buckets));
-        for bucket in buckets {
-            self.buckets.served(bucket)?;
-        }
-        // Nobody would tell other groups of a change of functions.
-        let is_whole = |command| self.budget.level() >= WHOLE_LEVEL && is_of_all_keys(command);
-        if commands.iter().any(|command| changes_functions(command) || is_whole(command)) {
-            self.check_whole()?;
-        }
-        if !self.are_unchanged(rows, watched)? {
-            return Ok(Reply::NilArray);
-        }
-        let left_out = usize::from(active(Control::HalfTransaction) && commands.len() > 1);
-        let commands = &commands[..commands.len() - left_out];
-        let mut replies = Vec::with_capacity(commands.len());
-        let mut is_stopped = false;
-        for (at, command) in commands.iter().enumerate() {
-            // A short one is left to what its entry foresees.
-            if !is_stopped && commands.len() > FORESEEN_COMMANDS && at % FORESEEN_COMMANDS == 0 {
-                self.foresee(rows, commands[at..].iter().take(FORESEEN_COMMANDS));
-            }
-            if is_stopped && command.is_write() {
-                let why = "a command before it in the transaction has met a limit";
-                replies.push(ReplyError::not_done(why).into());
-                continue;
-            }
-            let reply = match self.run_admitted(rows, command) {
-                Err(Fault::Refused(error)) => error.into(),
-                answer => answer?,
-            };
-            let level = self.budget.level();
-            is_stopped |= level >= STOPPING_LEVEL && reply.is_of_limit(level);
-            if command.is_write() {
-                self.budget.replied(&reply);
-            }
-            replies.push(reply);
-        }
-        Ok(Reply::Array(replies))
-    }
-
     /// Answers a read that is no part of an entry, if there is time for it.
     pub(super) fn answer_in_time(
         &self,
@@ -332,16 +277,5 @@ impl Machine {
                 Err(Fault::Refused(ReplyError::not_done("a write was sent as a read")))
             }
         }
-    }
-}
-
-fn changes_functions(command: &Command) -> bool {
-    matches!(command, Command::Script(ScriptCommand::Function(asked)) if asked.is_change())
-}
-
-fn is_of_all_keys(command: &Command) -> bool {
-    match command {
-        Command::Limited { command, .. } => is_of_all_keys(command),
-        command => matches!(command, Command::Whole { .. }),
     }
 }

@@ -9,7 +9,7 @@ use crate::ids::Bucket;
 use crate::kv::acl::Rights;
 use crate::kv::calls::Call;
 use crate::kv::command::Command;
-use crate::kv::entry::WITH_SCRIPTS_LEVEL;
+use crate::kv::entry::REVERTIBLE_LEVEL;
 use crate::kv::eval::{Digest, Eval};
 use crate::kv::reply::Reply;
 use crate::kv::script::{self, Keeper};
@@ -89,6 +89,7 @@ impl<R: Rows> Keeper for Writing<'_, R> {
 
     fn take_back(&mut self, has_written: bool) -> bool {
         self.is_void = has_written;
+        self.machine.runaways.script_met_limit.set(true);
         self.machine.attempts.is_some()
     }
 
@@ -146,8 +147,9 @@ impl<R: Rows> Keeper for Reading<'_, R> {
     }
 
     fn take_back(&mut self, _has_written: bool) -> bool {
+        self.machine.runaways.script_met_limit.set(true);
         // The level of an entry is that of its version, which is the same for 34 and 35.
-        self.level() >= WITH_SCRIPTS_LEVEL || self.machine.attempts.is_some()
+        self.level() >= REVERTIBLE_LEVEL || self.machine.attempts.is_some()
     }
 
     fn may_grow(&self) -> bool {
@@ -226,9 +228,9 @@ impl Machine {
         };
         self.work.set(0);
         self.effort.take();
-        self.attempt_script(|machine| {
+        self.attempt(rows, |machine, rows| {
             let mut keeper = Writing { machine, rows, is_void: false };
-            (script::run(&prepared, eval, rights, audience, &mut keeper), keeper.is_void)
+            Ok((script::run(&prepared, eval, rights, audience, &mut keeper)?, keeper.is_void))
         })
     }
 

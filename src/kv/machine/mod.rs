@@ -14,12 +14,13 @@
 //! | `buckets` | how the group stands to each bucket, in which epoch, and how much each holds |
 //! | `draft`, `desk`, `hand`, `trees` | collections: read, in the hand while an entry is applied, and the removal of their nodes |
 //! | `texts` | long strings, in parts |
+//! | `transactions` | EXEC |
 //! | `watches` | keys that clients watch until their EXEC |
 //! | `bells`, `rehearsal` | keys at which clients wait for something to take, and whether it would find some |
 //! | `notes` | key events, changed keys and counts, for those who listen |
 //! | `scripts`, `keepers` | scripts that are known by their names, and how one runs and sees keys |
 //! | `runaways` | how long one entry may hold up its group |
-//! | `attempts` | an entry begins anew without a script that has failed at a limit |
+//! | `attempts`, `outset` | a script or transaction that has failed at a limit is taken back |
 //! | `libraries` | libraries of functions |
 //! | `databases` | keys of databases 1 to 15, counted |
 //! | `slot` | one key: found, written, removed, counted, with its place in the index of deadlines |
@@ -66,6 +67,7 @@ mod marks;
 mod meta;
 mod moves;
 mod notes;
+mod outset;
 mod page;
 mod postponing;
 mod queue;
@@ -85,6 +87,7 @@ mod sweep;
 #[cfg(test)]
 pub(super) mod tests;
 mod texts;
+mod transactions;
 mod trees;
 mod watches;
 mod whole;

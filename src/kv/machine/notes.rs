@@ -1,7 +1,7 @@
 //! Notes what happens to keys, as far as anybody is interested. Replicas differ in that, so no
 //! reply and no row may depend on it.
 
-use crate::kv::calls::{Call, End};
+use crate::kv::calls::{Call, Calls, End};
 use crate::kv::events::{Class, Interest, KeyEvent, Notices};
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
@@ -24,6 +24,13 @@ pub(super) struct Notes {
     pub(super) interest: Interest,
     notices: RefCell<Notices>,
     bytes: Cell<usize>,
+}
+
+/// What had been noted at some point: of the long lists their lengths alone.
+pub(super) struct Noted {
+    lengths: [usize; 3],
+    rest: Notices,
+    bytes: usize,
 }
 
 impl Notes {
@@ -116,6 +123,34 @@ impl Notes {
     pub(super) fn take(&self) -> Notices {
         self.bytes.set(0);
         self.notices.take()
+    }
+
+    pub(super) fn noted(&mut self) -> Noted {
+        let notices = self.notices.get_mut();
+        let Calls { counts, errors, flushes, shown } = &notices.calls;
+        let (counts, errors, flushes) = (counts.clone(), errors.clone(), flushes.clone());
+        let calls = Calls { counts, errors, flushes, shown: Vec::new() };
+        Noted {
+            lengths: [notices.events.len(), notices.changed.len(), shown.len()],
+            rest: Notices { events: Vec::new(), changed: Vec::new(), calls, ..*notices },
+            bytes: self.bytes.get(),
+        }
+    }
+
+    /// What was noted since has not happened.
+    pub(super) fn revert(&mut self, to: &Noted) {
+        let Notices { mut events, mut changed, calls: Calls { mut shown, .. }, .. } = self.take();
+        events.truncate(to.lengths[0]);
+        changed.truncate(to.lengths[1]);
+        shown.truncate(to.lengths[2]);
+        let rest = to.rest.clone();
+        self.notices.replace(Notices {
+            events,
+            changed,
+            calls: Calls { shown, ..rest.calls },
+            ..rest
+        });
+        self.bytes.set(to.bytes);
     }
 
     /// A copy of a key, if there is room for it.

@@ -34,6 +34,8 @@ const UNITS_PER_STEP: u64 = 6;
 pub(super) struct Runaways {
     /// Scripts that were ended.
     ended: Cell<u32>,
+    /// Since a transaction has cleared this, a script has failed at a limit that Redis does not have.
+    pub(super) script_met_limit: Cell<bool>,
     /// Steps of work of the present command that count for the entry, but not for a script.
     pub(super) steps: Cell<u64>,
     /// Effort of the commands that are over.
@@ -58,6 +60,10 @@ impl Runaways {
     pub(super) fn is_late(&self, level: u32) -> bool {
         self.spent.get() >= EFFORT_MAX / 4
             || self.ended.get() >= RUNAWAYS_MAX && level >= LATE_LEVEL
+    }
+
+    pub(super) fn ended(&self) -> u32 {
+        self.ended.get()
     }
 
     pub(super) fn count(&self) {

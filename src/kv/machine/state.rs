@@ -141,7 +141,7 @@ pub struct Machine {
     pub(super) effort: Effort,
     pub(super) runaways: Runaways,
     pub(super) queue: Queue,
-    /// While an entry with scripts is applied.
+    /// While an entry with scripts or transactions is applied.
     pub(super) attempts: Option<Attempts>,
 }
 

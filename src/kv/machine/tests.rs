@@ -39,6 +39,7 @@ mod sparse;
 mod strings;
 mod sweeping;
 mod texts;
+mod transactions;
 mod types;
 mod watches;
 

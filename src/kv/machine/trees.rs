@@ -62,6 +62,7 @@ pub(super) struct Trees {
 #[derive(Debug, Default)]
 struct Before {
     removed: u64,
+    added: usize,
     /// Buckets whose list was read since.
     read: Vec<Bucket>,
     /// Trees whose removal has gone on since, with the node where it stood; the earliest first.
@@ -92,12 +93,15 @@ impl Trees {
 
     /// Whether changes from now on may have to be [reverted](Trees::revert). The row must have been flushed.
     pub(super) fn set_revertible(&mut self, yes: bool) {
-        self.before = yes.then(|| Before { removed: self.removed, ..Before::default() });
+        let (removed, added) = (self.removed, self.added);
+        self.before = yes.then(|| Before { removed, added, ..Before::default() });
     }
 
     /// All is as it was when they became revertible, which they stay. The cache may list some trees more.
     pub(super) fn revert(&mut self, layout: Layout, rows: &impl Rows) -> Result<(), OpenError> {
-        let Some(Before { removed, read, stood }) = self.before.take() else { return Ok(()) };
+        let Some(Before { removed, added, read, stood }) = self.before.take() else {
+            return Ok(());
+        };
         for bucket in read {
             self.gone.remove(&bucket);
         }
@@ -106,7 +110,8 @@ impl Trees {
                 gone.trees.insert(tree, from);
             }
         }
-        *self = Self { gone: std::mem::take(&mut self.gone), removed, ..Self::open(layout, rows)? };
+        let gone = std::mem::take(&mut self.gone);
+        *self = Self { gone, removed, added, ..Self::open(layout, rows)? };
         self.set_revertible(true);
         Ok(())
     }

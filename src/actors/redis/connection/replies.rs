@@ -238,7 +238,9 @@ impl Connection {
         for reply in replies {
             let Reply::Error(error) = reply else { continue };
             tallies::refused(&error.code);
-            if error.text.starts_with(exceeded::SCRIPT) {
+            if error.text.starts_with(exceeded::SCRIPT)
+                || error.discards() && error.text.contains(exceeded::SCRIPT)
+            {
                 // Workers tend to try again in silence, and each try holds up the group.
                 static ENDED: Seldom = Seldom::new();
                 if let Some(more) = ENDED.again() {

@@ -37,12 +37,15 @@ pub(super) async fn carry(client: &Client, round: Round) -> Result<Carried, Trou
                 Command::Together { commands, .. } => commands,
                 command => vec![command],
             };
-            let is_torn =
-                matches!(&result, Err(ClientError::Rejected(error)) if error.code == "CROSSSLOT");
-            if is_torn && commands.len() > 1 {
-                // Its round has nothing else.
-                carried.was_torn = true;
-                rounds.extend(Stream::apart(commands));
+            if let Err(ClientError::Rejected(error)) = &result
+                && commands.len() > 1
+                && (error.code == "CROSSSLOT" || error.discards())
+            {
+                carried.was_torn |= !error.discards();
+                let apart =
+                    if error.discards() { halves(commands) } else { Stream::apart(commands) };
+                // Nothing else of its round is on its keys.
+                apart.into_iter().rev().for_each(|round| rounds.push_front(round));
                 continue;
             }
             let errors = errors(result, commands.len())?;
@@ -52,6 +55,12 @@ pub(super) async fn carry(client: &Client, round: Round) -> Result<Carried, Trou
         }
     }
     Ok(carried)
+}
+
+/// One of these has met a limit, or all together have.
+fn halves(mut commands: Vec<Command>) -> Vec<Round> {
+    let second = commands.split_off(commands.len() / 2);
+    vec![vec![as_one(commands)], vec![as_one(second)]]
 }
 
 /// Of so many commands that went as one.

@@ -2,8 +2,10 @@
 
 use super::closed::{drawn, patterns, replica, word};
 use super::moves::begin;
+use super::runaways::together;
 use super::{Dice, Replica, START, b, bulk, error, get, line, parsed};
 use crate::ids::{Bucket, GroupId};
+use crate::kv::entry::DISCARDING_LEVEL;
 use crate::kv::migration::Ranges;
 use crate::kv::{Command, EntryBuilder, EventClasses, Interest, Reply, ScriptCommand, SessionRef};
 use crate::limits::BUCKETS;
@@ -58,15 +60,14 @@ fn so_it_is_at_other_limits_but_not_at_errors_of_redis_or_of_its_own() {
 }
 
 #[test]
-fn the_next_script_of_its_transaction_sees_nothing_of_it() {
+fn below_level_41_the_next_script_of_its_transaction_sees_nothing_of_it() {
     let others = (0..BUCKETS).filter(|bucket| *bucket != bucket_of(b"elsewhere").0);
     let commands = [
         "redis.call('set', 'k', 'v') error('no: ' .. redis.pcall('get', 'elsewhere').err)",
         "redis.call('set', 'j', 'v') return redis.call('get', 'k') and ('x'):rep(2^27) or 'fine'",
     ];
     let commands = commands.map(|text| parsed(&["EVAL", text, "0"])).to_vec();
-    let together = Command::Together { watched: Vec::new(), commands };
-    let reply = Replica::with_buckets(others).run_at(LEVEL_NEWEST, &together);
+    let reply = Replica::with_buckets(others).run_at(40, &together(commands));
     assert!(matches!(&reply, Reply::Array(replies) if replies[1] == bulk("fine")), "{reply:?}");
 }
 
@@ -137,25 +138,30 @@ fn scripts_that_their_client_has_given_up_make_no_more_attempts() {
     assert!(replies[2..].iter().all(|reply| error(reply).ends_with("(not done)")), "{replies:?}");
 }
 
-/// The commands of an entry for who has scripts with calls, and for who has the same ones without.
-fn twin_commands(patterns: &[&str], dice: &mut Dice) -> [Vec<Command>; 2] {
+/// The commands of an entry for who has scripts with many calls, or behind commands; for who has the same ones with one
+/// write; and without any call.
+fn twin_commands(level: u32, patterns: &[&str], dice: &mut Dice) -> [Vec<Command>; 3] {
     let mut common = drawn(patterns, dice);
     common.insert(0, Command::Watch { keys: vec![word("K", dice)] });
     let load = ScriptCommand::Load(b(&format!("return {}", dice.below(30))));
     common.insert(0, Command::Script(if dice.chance(20) { ScriptCommand::Flush } else { load }));
-    let mut twins = [common.clone(), common];
+    let mut twins = [common.clone(), common.clone(), common];
     for _ in 0..dice.below(4) {
         let call = |_| {
             let among = if dice.chance(8) { &PATTERNS[..] } else { patterns };
             let pattern = among[dice.below(among.len() as u64) as usize];
             Vec::from_iter(pattern.split(' ').map(|pattern| word(pattern, dice)))
         };
-        let calls = Vec::from_iter((0..12).map(call));
+        let write = ["SET", "one", "write"].map(b).to_vec();
+        let calls = Vec::from_iter(std::iter::once(write).chain((0..12).map(call)));
         let (at, is_queued) = (dice.below(twins[0].len() as u64) as usize, dice.chance(3));
-        for (commands, calls) in twins.iter_mut().zip([&calls[..], &[]]) {
-            let queued = || vec![line("RPUSH l0 before"), greedy(calls), line("RPUSH l0 behind")];
-            let together = || Command::Together { watched: Vec::new(), commands: queued() };
-            commands.insert(at, if is_queued { together() } else { greedy(calls) });
+        let before = if level >= DISCARDING_LEVEL { drawn(patterns, dice) } else { Vec::new() };
+        for (commands, (before, calls)) in
+            twins.iter_mut().zip([(&before[..], &calls[..]), (&[], &calls[..1]), (&[], &[])])
+        {
+            let around = [line("RPUSH l0 before"), greedy(calls), line("RPUSH l0 behind")];
+            let queued = || together([&around[..1], before, &around[1..]].concat());
+            commands.insert(at, if is_queued { queued() } else { greedy(calls) });
         }
     }
     twins
@@ -163,8 +169,12 @@ fn twin_commands(patterns: &[&str], dice: &mut Dice) -> [Vec<Command>; 2] {
 
 #[test]
 fn whatever_it_has_called_all_is_as_if_it_had_called_nothing() {
+    [DISCARDING_LEVEL - 1, LEVEL_NEWEST].into_iter().for_each(twins_stay_alike);
+}
+
+fn twins_stay_alike(level: u32) {
     let (patterns, mut dice, mut twins) =
-        (patterns(LEVEL_NEWEST), Dice::new(7), [replica(), replica()]);
+        (patterns(level), Dice::new(7), [(); 3].map(|()| replica()));
     let leaving = Ranges::of((0..BUCKETS / 2).map(Bucket)).unwrap();
     for twin in &mut twins {
         begin(twin, &mut Replica::of_group(GroupId(9), []), &leaving);
@@ -173,12 +183,12 @@ fn whatever_it_has_called_all_is_as_if_it_had_called_nothing() {
     }
     for sequence in 1..=400 {
         let (commands, time) =
-            (twin_commands(&patterns, &mut dice), twins[0].time + dice.below(20));
+            (twin_commands(level, &patterns, &mut dice), twins[0].time + dice.below(20));
         let expires = UnixMillis(time + 1_000);
         let request =
             |client| SessionRef { client, sequence, lowest_unanswered: sequence, expires };
-        let [with, without] = [0, 1].map(|twin| {
-            let mut entry = EntryBuilder::new(UnixMillis(time)).of_level(LEVEL_NEWEST);
+        let [with, least, without] = [0, 1, 2].map(|twin| {
+            let mut entry = EntryBuilder::new(UnixMillis(time)).of_level(level);
             entry.push(&line("INCR once"), Some(request(1)));
             for (client, command) in (2..).zip(&commands[twin]) {
                 entry.push(command, (client < 5 && command.has_script()).then(|| request(client)));
@@ -193,9 +203,12 @@ fn whatever_it_has_called_all_is_as_if_it_had_called_nothing() {
             (replies, told, twin.machine.stats(), twin.machine.live_epochs().clone())
         });
         assert!(with == without, "entry {sequence}: {:?}\n{:?}", with.0, without.0);
+        assert!(with == least, "entry {sequence}: {:?}\n{:?}", with.0, least.0);
         if sequence % 20 == 0 {
-            let [with, without] = twins.each_mut().map(Replica::dump);
-            assert!(with == without, "the rows behind entry {sequence}");
+            let [with, least, without] = twins.each_mut().map(Replica::dump);
+            // A second attempt clears the desk more often, so trees get their names in another order.
+            let is_alike = with == least && (with == without || level >= DISCARDING_LEVEL);
+            assert!(is_alike, "level {level}: the rows behind entry {sequence}");
         }
     }
 }
