@@ -58,6 +58,8 @@ pub(crate) struct Node {
     pub(crate) paused_until: u64,
     pub(crate) log_slow_until: u64,
     pub(crate) state_slow_until: u64,
+    /// It takes part in a snapshot.
+    pub(crate) state_busy_until: u64,
 }
 
 impl Node {
@@ -89,6 +91,7 @@ impl Node {
             paused_until: 0,
             log_slow_until: 0,
             state_slow_until: 0,
+            state_busy_until: 0,
         }
     }
 

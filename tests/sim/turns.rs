@@ -17,6 +17,9 @@ use eraft::store::wal::{LogOp, LogWrite};
 const PERSIST_ONE_TURN_IN: u64 = 24;
 /// One turn in so many takes much longer than the others.
 const SLOW_ONE_IN: u64 = 25;
+/// For so long after a frame of a snapshot was sent to a node, every other turn of its state does: the log gets ahead
+/// of the rows.
+const BUSY_MICROS: u64 = 200_000;
 /// Where buckets move, one state in so many is compared on the way: it takes longer then.
 const DIGEST_ONE_IN: u64 = 30;
 /// Events that the drivers take in one turn.
@@ -133,6 +136,7 @@ impl World {
             self.send_word(id, node, Word::Farewell(group, disk, request));
         }
         for (to, frame) in out.frames {
+            self.node_mut(to).state_busy_until = self.now + BUSY_MICROS;
             let disks = [self.disk(id), self.disk(to)];
             self.send(id, to, Parcel::Snapshot(id, frame, disks));
         }
@@ -258,7 +262,8 @@ impl World {
             if part == Part::Log {
                 node.warden.log.begin(node.clock.mono(now));
             }
-            let slow = self.chance.below(SLOW_ONE_IN) == 0;
+            let is_busy = part == Part::State && now < node.state_busy_until;
+            let slow = self.chance.below(if is_busy { 2 } else { SLOW_ONE_IN }) == 0;
             let (from, to) = match part {
                 Part::Drivers if slow => (500, 5_000),
                 Part::Drivers => (1, 100),
