@@ -1,7 +1,8 @@
 //! A transaction that meets a limit does nothing, and costs the other commands of its entry nothing.
 
 use super::runaways::{ENDLESS, outcomes, together};
-use super::{GENERATION, Replica, START, budget, bulk, error, get, line, parsed};
+use super::{GENERATION, Replica, START, b, budget, bulk, error, get, line, parsed};
+use crate::kv::trace::Trace;
 use crate::kv::{Command, EntryBuilder, Reply, SessionRef};
 use crate::limits::BUCKETS;
 use crate::shard::{LEVEL_NEWEST, bucket_of};
@@ -130,4 +131,9 @@ fn a_script_that_is_taken_back_alone_has_changed_nothing_for_who_tracks() {
     (0..2).for_each(|_| entry.push(&traced, None));
     let replies = Replica::new().apply(&entry.finish());
     assert_eq!(replies[0], replies[1]);
+    for reply in replies {
+        let (reply, trace) = Trace::split(reply);
+        assert!(matches!(reply, Reply::Error(_)), "{reply:?}");
+        assert_eq!(trace.expect("it has one").unchanged, [b("k")].into());
+    }
 }
