@@ -135,6 +135,7 @@ impl EntryBuilder {
 
     /// Adds a command.
     pub fn push(&mut self, command: &Command, session: Option<SessionRef>) {
+        // A pipeline's PUBLISH goes as a transaction of `At` and itself, which has nothing to take back.
         let may_fail_halfway = self.level >= REVERTIBLE_LEVEL && command.has_script()
             || self.level >= DISCARDING_LEVEL
                 && matches!(command, Command::Together { commands, .. }

@@ -167,7 +167,6 @@ impl Operation {
             Reply::Error(error) if ["TRYAGAIN", "OOM", "EXECABORT"].contains(&&*error.code) => {
                 return Answered::NotDone;
             }
-            Reply::Postponed { .. } => return Answered::NotDone,
             Reply::Error(_) => Told::Refused,
             other => return Answered::Strange(format!("{other:?}")),
         })

@@ -16,7 +16,7 @@ use bytes::Bytes;
 
 /// From this feature level on a transaction that needs all keys and cannot have them does nothing.
 const WHOLE_LEVEL: u32 = 12;
-/// From this one on, until it is discarded, it writes nothing behind a command that has met a limit.
+/// From this one on, and below [`DISCARDING_LEVEL`], it writes nothing behind a command that has met a limit.
 const STOPPING_LEVEL: u32 = 23;
 
 impl Machine {

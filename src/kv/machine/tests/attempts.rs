@@ -206,9 +206,14 @@ fn twins_stay_alike(level: u32) {
         assert!(with == least, "entry {sequence}: {:?}\n{:?}", with.0, least.0);
         if sequence % 20 == 0 {
             let [with, least, without] = twins.each_mut().map(Replica::dump);
-            // A second attempt clears the desk more often, so trees get their names in another order.
-            let is_alike = with == least && (with == without || level >= DISCARDING_LEVEL);
-            assert!(is_alike, "level {level}: the rows behind entry {sequence}");
+            assert!(with == least, "level {level}: the rows behind entry {sequence}");
+            // A second attempt clears the desk more often, so watched keys get their moments in another order.
+            let may_differ = |row: &[u8]| level >= DISCARDING_LEVEL && row.starts_with(b"\0watch");
+            let is_alike = |(one, other): (&(Vec<u8>, Bytes), &(Vec<u8>, Bytes))| {
+                one.0 == other.0 && (one.1 == other.1 || may_differ(&one.0))
+            };
+            let are_alike = with.len() == without.len() && with.iter().zip(&without).all(is_alike);
+            assert!(are_alike, "level {level}: the rows behind entry {sequence}, without a write");
         }
     }
 }
