@@ -22,7 +22,7 @@ use serde::de::DeserializeOwned;
 
 /// The version of the entries of a feature level, and of later ones up to the next line. All replicas know that level,
 /// and carry commands out as it says.
-const VERSIONS: [(u8, u32); 34] = [
+const VERSIONS: [(u8, u32); 35] = [
     (2, 1),
     (3, 4),
     (4, 5),
@@ -57,6 +57,7 @@ const VERSIONS: [(u8, u32); 34] = [
     (33, 39),
     (34, 40),
     (35, 41),
+    (36, 42),
 ];
 const NEWEST: u8 = VERSIONS[VERSIONS.len() - 1].0;
 /// In the version of an entry with scripts that may write, from that feature level on.

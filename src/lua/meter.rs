@@ -29,6 +29,8 @@ pub struct Limits {
     pub follows_lua: bool,
     /// Whether all of a text counts also where only a part of it is looked at, or none, as in earlier releases.
     pub counts_whole_texts: bool,
+    /// Whether it finds `coroutine`.
+    pub has_coroutines: bool,
     /// Bytes held at a time.
     pub bytes: usize,
 }
@@ -138,6 +140,10 @@ impl Meter {
 
     pub(super) fn counts_whole_texts(&self) -> bool {
         self.limits.counts_whole_texts
+    }
+
+    pub(super) fn has_coroutines(&self) -> bool {
+        self.limits.has_coroutines
     }
 
     /// Whether a function may gather so many values to return.

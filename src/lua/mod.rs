@@ -13,7 +13,7 @@
 //! | `value`, `number`, `meter` | values, numbers as text, what a script uses |
 //! | `library` | what scripts find: `string`, `table`, `cjson`, … |
 //!
-//! What differs from Lua 5.1: there are no coroutines and no `getfenv`.
+//! What differs from Lua 5.1: there is no `getfenv`.
 
 mod code;
 mod compiler;
@@ -32,8 +32,8 @@ pub use meter::{Excess, Limits, Meter};
 pub use number::show as show_number;
 pub use parser::Grammar;
 pub use value::{
-    Arguments, Constant, Function, Library, Machine, Native, Run as Call, Table, Text, Trouble,
-    Value,
+    Arguments, Constant, Function, Library, Machine, Native, Run as Call, Table, Text, Thread,
+    Trouble, Value,
 };
 pub use vm::Host;
 

@@ -1,6 +1,7 @@
 //! Scripts and what they return.
 
 mod charges;
+mod coroutines;
 mod library;
 mod slots;
 
@@ -31,6 +32,7 @@ const LIMITS: Limits = Limits {
     bounds_results: true,
     follows_lua: true,
     counts_whole_texts: false,
+    has_coroutines: true,
     bytes: 16 * 1024 * 1024,
 };
 

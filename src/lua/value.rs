@@ -1,10 +1,11 @@
-//! Values of Lua: text, tables, functions, and the variables that functions share.
+//! Values of Lua: text, tables, functions, coroutines, and the variables that functions share.
 
 mod fields;
 mod function;
 mod ordered;
 mod slots;
 mod table;
+mod thread;
 
 use super::code;
 use super::meter::{Account, Excess, Meter, Part};
@@ -19,6 +20,8 @@ use std::fmt;
 use std::mem::ManuallyDrop;
 use std::rc::Rc;
 use std::sync::Arc;
+pub use thread::Thread;
+pub(super) use thread::{Calls, Frame, Rest, Status};
 
 /// A value. It is two whole words, which the compiler can keep in registers.
 #[derive(Debug, Default)]
@@ -37,6 +40,8 @@ pub enum Value {
     Table(Table),
     /// A function of the script.
     Function(Rc<Function>),
+    /// A coroutine.
+    Thread(Rc<Thread>),
     /// A function of ours.
     Native(&'static Native),
     /// A table of ours, which takes no changes. It is made of nothing when a script asks for it.
@@ -58,6 +63,7 @@ impl Clone for Value {
             Self::Text(text) => Self::Text(text.clone()),
             Self::Table(table) => Self::Table(table.clone()),
             Self::Function(function) => Self::Function(function.clone()),
+            Self::Thread(thread) => Self::Thread(thread.clone()),
             Self::Native(native) => Self::Native(native),
             Self::Library(library) => Self::Library(library),
             Self::Null => Self::Null,
@@ -264,6 +270,12 @@ pub trait Machine {
     fn meter(&self) -> &Rc<Meter>;
     /// Calls a function.
     fn call(&mut self, function: &Value, arguments: Vec<Value>) -> Result<Vec<Value>, Trouble>;
+    /// Lets a coroutine go on with these: what it yields or returns.
+    fn resume(&mut self, thread: &Rc<Thread>, values: Vec<Value>) -> Result<Vec<Value>, Trouble>;
+    /// The coroutine that runs yields these. Who asks must fail with the answer.
+    fn suspend(&mut self, values: Vec<Value>) -> Trouble;
+    /// That coroutine.
+    fn running(&self) -> Option<Rc<Thread>>;
     /// Calls a function of the host, by its name.
     fn ask_host(&mut self, name: &str, arguments: Vec<Value>) -> Result<Vec<Value>, Trouble>;
     /// A global variable that the script has not asked for yet.
@@ -399,7 +411,10 @@ impl Value {
     /// processor that has just written its two words stalls at that for longer than most instructions of Lua take.
     #[inline(always)]
     pub(super) fn put(&mut self, value: ManuallyDrop<Self>) {
-        if matches!(self, Self::Text(_) | Self::Table(_) | Self::Function(_) | Self::Shared(_)) {
+        if matches!(
+            self,
+            Self::Text(_) | Self::Table(_) | Self::Function(_) | Self::Thread(_) | Self::Shared(_)
+        ) {
             *self = Self::Nil;
         }
         std::mem::forget(std::mem::replace(self, ManuallyDrop::into_inner(value)));
@@ -415,6 +430,7 @@ impl Value {
             Self::Text(_) => "string",
             Self::Table(_) | Self::Library(_) => "table",
             Self::Function(_) | Self::Native(_) => "function",
+            Self::Thread(_) => "thread",
             Self::Null | Self::Shared(_) => "userdata",
         }
     }
@@ -459,6 +475,7 @@ impl Value {
             }
             (Self::Table(one), Self::Table(other)) => one.is_same(other),
             (Self::Function(one), Self::Function(other)) => Rc::ptr_eq(one, other),
+            (Self::Thread(one), Self::Thread(other)) => Rc::ptr_eq(one, other),
             (Self::Native(one), Self::Native(other)) => std::ptr::eq(*one, *other),
             (Self::Library(one), Self::Library(other)) => std::ptr::eq(*one, *other),
             _ => false,
@@ -470,6 +487,7 @@ impl Value {
         match self {
             Self::Table(table) => Some(table.into_part()),
             Self::Function(function) => Some(function),
+            Self::Thread(thread) => Some(thread),
             Self::Shared(shared) => Some(shared),
             _ => None,
         }

@@ -1,25 +1,26 @@
 //! The machine that runs a script.
 //!
 //! Functions of the script call each other without a call in Rust, so their depth costs memory alone. Ours may
-//! call back (`pcall`, `table.sort`, metatables): that goes into Rust's stack and is bounded.
+//! call back (`pcall`, `table.sort`, metatables, coroutines): that goes into Rust's stack and is bounded.
 
 mod calls;
 mod globals;
 mod loops;
 mod operations;
 mod services;
+mod switching;
 
 use super::code::{self, ALL, Op, Outer, ROW, Register};
 use super::meter::Meter;
 use super::parser::Grammar;
-use super::value::{Body, Code, Function, Library, Shared, Table, Text, Trouble, Value};
+use super::value::{Body, Code, Frame, Function, Library, Shared, Table, Text, Trouble, Value};
 use crate::chance::Chance;
 use crate::effort::Cost;
-use calls::Frame;
 use operations::{calculated, compared, plain_field};
 use std::collections::BTreeMap;
 use std::mem::ManuallyDrop;
 use std::rc::Rc;
+use switching::Running;
 
 /// Metatables that lead to each other.
 const METAS_MAX: usize = 100;
@@ -62,8 +63,8 @@ pub trait Host {
         None
     }
 
-    /// What that function finds in place of the variable of this library's name.
-    fn library_of_callee(&self) -> Option<&'static Library> {
+    /// What that function finds in place of the variables of these names.
+    fn library_of_callee(&self) -> Option<(&'static [&'static str], &'static Library)> {
         None
     }
 
@@ -97,6 +98,7 @@ pub(super) struct Vm<'h> {
     /// Behind the present instruction.
     at: usize,
     depth: usize,
+    running: Option<Running>,
     text_meta: Option<Table>,
     chance: Chance,
     settings: BTreeMap<&'static str, i64>,
@@ -120,6 +122,7 @@ impl<'h> Vm<'h> {
             open: 0,
             at: 0,
             depth: 0,
+            running: None,
             text_meta: None,
             chance: Chance::seeded(seed),
             settings: BTreeMap::new(),
@@ -127,9 +130,11 @@ impl<'h> Vm<'h> {
     }
 
     pub(super) fn callee(&mut self) -> Result<Value, Trouble> {
-        if let Some(library) = self.host.library_of_callee() {
+        if let Some((names, library)) = self.host.library_of_callee() {
             self.globals.loosen();
-            self.globals.set_name(library.name, Value::Library(library))?;
+            for name in names {
+                self.globals.set_name(name, Value::Library(library))?;
+            }
             self.globals.fix();
         }
         Ok(self.host.callee().ok_or("the library has not registered the function this time")?)

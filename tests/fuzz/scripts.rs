@@ -13,11 +13,12 @@ const LIMITS: Limits = Limits {
     bounds_results: true,
     follows_lua: true,
     counts_whole_texts: false,
+    has_coroutines: true,
     bytes: 4 * 1024 * 1024,
 };
 
 /// Valid ones, of all that the language and its library have.
-const SCRIPTS: [&str; 14] = [
+const SCRIPTS: [&str; 15] = [
     "local n = 0 for i = 1, 50 do if i % 3 == 0 then n = n + i elseif i > 40 then break end end return n",
     "local t = {1, 2, x = 'a', [5] = {}} for k, v in pairs(t) do t[k] = nil end return #t",
     "local function f(a, ...) if a == 0 then return ... end return f(a - 1, a, ...) end return {f(20)}",
@@ -33,6 +34,9 @@ const SCRIPTS: [&str; 14] = [
      return table.concat(t, ',', 2, #t)",
     "return bit.bor(bit.lshift(1, 5), bit.band(0xff, tonumber('7f', 16)), bit.bnot(0)) + math.floor(-2.5) ^ 2",
     "local s = [==[long\n]] text]==] --[[ a remark ]] repeat local x = not s until x or #s > 3 return s:rep(3):upper()",
+    "local c, y = coroutine, coroutine.yield local f = c.wrap(function(...) for i = 1, 3 do \
+     local a, b = y(i, ...) pcall(y, c.resume(c.create(function() return y(c.running()) end), a)) end end) \
+     for n in f do f(n, c.status(c.create(function() end))) end return f()",
 ];
 const ARGUMENTS: [&str; 4] = [
     "{\"a\": [1, 2.5e3, \"\\u00e9\\n\"], \"b\": {}}",

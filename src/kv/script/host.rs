@@ -2,7 +2,7 @@
 
 use super::Keeper;
 use super::info::{self, INFO_LEVEL};
-use super::offers::{REDIS, REDIS_OF_CALLS, REDIS_OF_FUNCTIONS};
+use super::offers::{REDIS, REDIS_OF_CALLS, REDIS_OF_FUNCTIONS, is_variable, variables};
 use super::registry::Registry;
 use super::values::Maker;
 use crate::chance::Chance;
@@ -373,11 +373,11 @@ fn error_line(text: &Text) -> Vec<u8> {
 impl Host for Redis<'_> {
     fn global(&mut self, name: &[u8]) -> Option<Value> {
         let redis = if self.function.is_some() { &REDIS_OF_FUNCTIONS } else { &REDIS };
-        (name == redis.name.as_bytes()).then_some(Value::Library(redis))
+        is_variable(name, self.level).then_some(Value::Library(redis))
     }
 
     fn names(&self) -> &'static [&'static str] {
-        std::slice::from_ref(&REDIS.name)
+        variables(self.level)
     }
 
     fn grammar(&self) -> Grammar {
@@ -392,8 +392,8 @@ impl Host for Redis<'_> {
         self.function.is_some()
     }
 
-    fn library_of_callee(&self) -> Option<&'static Library> {
-        (self.level >= CALLS_LEVEL).then_some(&REDIS_OF_CALLS)
+    fn library_of_callee(&self) -> Option<(&'static [&'static str], &'static Library)> {
+        (self.level >= CALLS_LEVEL).then_some((variables(self.level), &REDIS_OF_CALLS))
     }
 
     fn callee(&mut self) -> Option<Value> {

@@ -1,6 +1,6 @@
 //! The text of a library of functions: its first line, and what it registers when it runs.
 
-use super::offers::{BARE_REDIS, REDIS_OF_FUNCTIONS};
+use super::offers::{BARE_REDIS, REDIS_OF_FUNCTIONS, is_variable};
 use super::registry::{Registry, check_name};
 use super::{FUNCTION_SOURCE, LIMITS, at_level, told};
 use crate::effort::{Cost, Effort};
@@ -8,6 +8,7 @@ use crate::kv::eval::{SCRIPT_BYTES_MAX, grammar_of};
 use crate::kv::functions::Library;
 use crate::kv::reply::ReplyError;
 use crate::lua::{Grammar, Host, Limits, Meter, Run, Script, Trouble, Value};
+use crate::shard::LEVEL_NEWEST;
 use bytes::Bytes;
 use std::rc::Rc;
 
@@ -60,7 +61,7 @@ fn name_of(line: &str) -> Result<Bytes, String> {
 /// to [`load`]. That one shows it all of Lua, and must go on so: logs and rows hold such libraries.
 pub(in crate::kv) fn check(text: &[u8]) -> Result<(), ReplyError> {
     let Ok((_, script)) = compile(text, Grammar::Full) else { return Ok(()) };
-    let mut loading = Loading { is_bare: true, ..Loading::default() };
+    let mut loading = Loading { is_bare: true, level: LEVEL_NEWEST, ..Loading::default() };
     let limits = Limits { steps: CHECK_STEPS + text.len() as u64, ..LOAD_LIMITS };
     let run = Run { name: FUNCTION_SOURCE, lists: &[], seed: 0, limits };
     match script.run(&mut loading, &run, |result| result.err().map(|trouble| told(trouble, limits)))
@@ -77,7 +78,7 @@ pub(in crate::kv) fn load(
     level: u32,
     effort: &Effort,
 ) -> Result<(Library, u64), ReplyError> {
-    let mut loading = Loading { grammar: grammar_of(level), ..Loading::default() };
+    let mut loading = Loading { level, ..Loading::default() };
     let limits = at_level(LOAD_LIMITS, level);
     let run = Run { name: FUNCTION_SOURCE, lists: &[], seed: 0, limits };
     let trouble = script.run(&mut loading, &run, |result| match result.err()? {
@@ -113,7 +114,7 @@ struct Loading {
     meter: Option<Rc<Meter>>,
     /// For a [`check`].
     is_bare: bool,
-    grammar: Grammar,
+    level: u32,
     /// Units that it has taken, once it is over.
     effort: u64,
 }
@@ -121,11 +122,11 @@ struct Loading {
 impl Host for Loading {
     fn global(&mut self, name: &[u8]) -> Option<Value> {
         let redis = if self.is_bare { &BARE_REDIS } else { &REDIS_OF_FUNCTIONS };
-        (name == b"redis").then_some(Value::Library(redis))
+        is_variable(name, self.level).then_some(Value::Library(redis))
     }
 
     fn grammar(&self) -> Grammar {
-        self.grammar
+        grammar_of(self.level)
     }
 
     fn ended(&mut self, effort: u64) {
@@ -159,7 +160,7 @@ mod tests {
             load(
                 &text,
                 &compile(&text, Grammar::Full).unwrap().1,
-                crate::shard::LEVEL_NEWEST,
+                LEVEL_NEWEST,
                 &Effort::default()
             )
             .is_ok()

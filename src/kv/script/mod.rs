@@ -32,6 +32,7 @@ const LIMITS: Limits = Limits {
     bounds_results: true,
     follows_lua: true,
     counts_whole_texts: false,
+    has_coroutines: true,
     bytes: 64 * 1024 * 1024,
 };
 /// The first feature level at which effort has a limit.
@@ -47,6 +48,7 @@ const RESULTS_LEVEL: u32 = 20;
 const FOLLOWING_LEVEL: u32 = 33;
 /// The first that no longer [counts whole texts](Limits::counts_whole_texts).
 const PARTS_LEVEL: u32 = 40;
+const COROUTINES_LEVEL: u32 = 42;
 
 /// The first feature level with [`Reply::BigNumber`].
 const BIG_NUMBERS_LEVEL: u32 = 8;
@@ -160,6 +162,7 @@ fn at_level(limits: Limits, level: u32) -> Limits {
         bounds_results: level >= RESULTS_LEVEL,
         follows_lua: level >= FOLLOWING_LEVEL,
         counts_whole_texts: level < PARTS_LEVEL,
+        has_coroutines: level >= COROUTINES_LEVEL,
         ..limits
     }
 }

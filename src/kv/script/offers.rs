@@ -3,6 +3,18 @@
 use crate::kv::REDIS_VERSION;
 use crate::lua::{Constant, Library, Native};
 
+/// From this feature level on it is called `server` too, as in Valkey (`SERVER_API_NAME` of its `script_lua.h`).
+const SERVER_LEVEL: u32 = 42;
+
+/// The variables that have it.
+pub(super) fn variables(level: u32) -> &'static [&'static str] {
+    if level >= SERVER_LEVEL { &["redis", "server"] } else { &["redis"] }
+}
+
+pub(super) fn is_variable(name: &[u8], level: u32) -> bool {
+    variables(level).iter().any(|known| known.as_bytes() == name)
+}
+
 /// What scripts and functions both find, with those of one of them in their places: `pairs` shows the order.
 macro_rules! functions {
     ([$($middle:literal),*], [$($last:literal),*]) => {

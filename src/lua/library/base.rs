@@ -315,6 +315,7 @@ pub(super) fn shown(machine: &mut dyn Machine, value: &Value) -> Result<Value, T
         Value::Table(table) => format!("table: 0x{:014x}", table.name()),
         Value::Library(library) => format!("table: builtin: {}", library.name),
         Value::Function(function) => format!("function: 0x{:014x}", function.name),
+        Value::Thread(thread) => format!("thread: 0x{:014x}", thread.name),
         Value::Native(native) => format!("function: builtin: {}", native.name),
         Value::Null | Value::Shared(_) => "userdata: (nil)".to_owned(),
     };

@@ -5,6 +5,7 @@
 mod arguments;
 mod base;
 mod bits;
+mod coroutines;
 mod format;
 mod json;
 mod matcher;
@@ -15,6 +16,7 @@ mod records;
 mod strings;
 mod tables;
 
+use super::meter::Meter;
 use super::value::{Constant, Library, Machine, Trouble, Value};
 pub(super) use base::{GLOBAL, NEXT, NEXT_ELEMENT};
 
@@ -39,11 +41,17 @@ static LIBRARIES: [Library; 8] = [
     library!("os", base::OS, []),
 ];
 
+static COROUTINE: Library = library!("coroutine", coroutines::FUNCTIONS, []);
+
 const VERSION: &str = "_VERSION";
 
+fn libraries(meter: &Meter) -> impl Iterator<Item = &'static Library> + use<> {
+    LIBRARIES.iter().chain(meter.has_coroutines().then_some(&COROUTINE))
+}
+
 /// All for which [`global`] has something.
-pub(super) fn names() -> impl Iterator<Item = &'static str> {
-    let libraries = LIBRARIES.iter().map(|library| library.name);
+pub(super) fn names(meter: &Meter) -> impl Iterator<Item = &'static str> + use<> {
+    let libraries = libraries(meter).map(|library| library.name);
     libraries.chain(base::FUNCTIONS.iter().map(|native| native.name)).chain([VERSION])
 }
 
@@ -52,7 +60,7 @@ pub(super) fn global(machine: &mut dyn Machine, name: &[u8]) -> Result<Option<Va
     if name == VERSION.as_bytes() {
         return arguments::text(machine, "Lua 5.1").map(Some);
     }
-    let library = LIBRARIES.iter().find(|library| library.name.as_bytes() == name);
+    let library = libraries(machine.meter()).find(|library| library.name.as_bytes() == name);
     let function = || base::FUNCTIONS.iter().find(|native| native.name.as_bytes() == name);
     Ok(library.map(Value::Library).or_else(|| function().map(Value::Native)))
 }

@@ -141,6 +141,7 @@ impl Hash for Sought<'_> {
             Value::Bool(yes) => state.write_u8(u8::from(*yes)),
             Value::Table(table) => state.write_u64(table.0.name),
             Value::Function(function) => state.write_u64(function.name),
+            Value::Thread(thread) => state.write_u64(thread.name),
             Value::Native(native) => state.write(native.name.as_bytes()),
             Value::Library(library) => state.write(library.name.as_bytes()),
             Value::Nil | Value::Null | Value::Shared(_) => {}

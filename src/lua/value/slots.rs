@@ -45,6 +45,7 @@ fn hash_of(key: &Value) -> u32 {
         Value::Bool(yes) => u32::from(*yes),
         Value::Table(table) => table.name() as u32,
         Value::Function(function) => function.name as u32,
+        Value::Thread(thread) => thread.name as u32,
         Value::Native(native) => text_hash(native.name.as_bytes()),
         Value::Library(library) => text_hash(library.name.as_bytes()),
         Value::Nil | Value::Null | Value::Shared(_) => 0,

@@ -2,8 +2,8 @@
 
 use super::Vm;
 use crate::lua::code::ALL;
-use crate::lua::meter::{Excess, Meter};
-use crate::lua::value::{Arguments, Body, Code, Function, Native, Trouble, Value};
+use crate::lua::meter::Excess;
+use crate::lua::value::{Arguments, Body, Code, Frame, Function, Native, Rest, Trouble, Value};
 use std::ops::RangeInclusive;
 use std::rc::Rc;
 
@@ -17,41 +17,6 @@ const DEPTH_MAX: usize = 100;
 const VALUES_PER_STEP: usize = 4;
 /// Room for so many values is kept between calls: less would have to grow.
 const SPARE: RangeInclusive<usize> = 4..=64;
-const VALUE_BYTES: usize = size_of::<Value>();
-
-/// A call of a function of the script.
-pub(super) struct Frame {
-    pub(super) function: Rc<Function>,
-    pub(super) code: Rc<Code>,
-    /// The next instruction.
-    pub(super) at: usize,
-    pub(super) base: usize,
-    /// Arguments beyond the parameters.
-    rest: Rest,
-    pub(super) wanted: u8,
-}
-
-/// Values that a call has for as long as it lasts.
-#[derive(Default)]
-struct Rest {
-    values: Vec<Value>,
-    meter: Option<Rc<Meter>>,
-}
-
-impl Rest {
-    fn new(values: Vec<Value>, meter: &Rc<Meter>) -> Result<Self, Excess> {
-        meter.hold(values.len() * VALUE_BYTES)?;
-        Ok(Self { values, meter: Some(meter.clone()) })
-    }
-}
-
-impl Drop for Rest {
-    fn drop(&mut self) {
-        if let Some(meter) = &self.meter {
-            meter.release(self.values.len() * VALUE_BYTES);
-        }
-    }
-}
 
 impl Vm<'_> {
     /// Runs a function: its results.
@@ -60,9 +25,7 @@ impl Vm<'_> {
         function: &Value,
         arguments: Vec<Value>,
     ) -> Result<Vec<Value>, Trouble> {
-        if self.depth >= DEPTH_MAX {
-            return Err("C stack overflow".into());
-        }
+        self.check_depth()?;
         let (at, frames, instruction) = (self.stack.len(), self.frames.len(), self.at);
         self.stack.push(function.clone());
         self.stack.extend(arguments);
@@ -78,6 +41,11 @@ impl Vm<'_> {
         let results = self.stack[at..self.open].iter_mut().map(std::mem::take).collect();
         self.stack.truncate(at);
         Ok(results)
+    }
+
+    /// Whether Rust's stack has room for one more call.
+    pub(super) fn check_depth(&self) -> Result<(), Trouble> {
+        if self.depth < DEPTH_MAX { Ok(()) } else { Err("C stack overflow".into()) }
     }
 
     /// Whether [`Vm::run`] has room for a function of ours with so many results.
@@ -142,7 +110,18 @@ impl Vm<'_> {
     ) -> Result<(), Trouble> {
         let mut list = std::mem::take(&mut self.spare);
         list.extend(self.stack[at + 1..end].iter_mut().map(std::mem::take));
-        let mut results = (native.run)(self, Arguments { name: native.name, list, own })?;
+        let results = (native.run)(self, Arguments { name: native.name, list, own })?;
+        self.place_results(at, results, wanted)
+    }
+
+    /// A function of ours that stood here has returned.
+    #[inline(always)]
+    pub(super) fn place_results(
+        &mut self,
+        at: usize,
+        mut results: Vec<Value>,
+        wanted: u8,
+    ) -> Result<(), Trouble> {
         let count = if wanted == ALL { results.len() } else { usize::from(wanted) };
         let top = self.top().max(at + count);
         self.resize(top)?;

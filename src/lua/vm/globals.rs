@@ -35,7 +35,7 @@ impl Vm<'_> {
 
     /// `rawget` and `pairs` ask no metatable.
     fn fill_globals(&mut self) -> Result<(), Trouble> {
-        for name in library::names().chain(self.host.names().iter().copied()) {
+        for name in library::names(&self.meter).chain(self.host.names().iter().copied()) {
             let name = Value::Text(Text::new(&self.meter, name)?);
             if self.globals.find(&name).is_none() {
                 self.global(&name)?;

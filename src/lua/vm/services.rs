@@ -5,7 +5,7 @@ use crate::chance::Chance;
 use crate::effort::Cost;
 use crate::lua::library;
 use crate::lua::meter::Meter;
-use crate::lua::value::{Body, Code, Function, Machine, Table, Text, Trouble, Value};
+use crate::lua::value::{Body, Code, Function, Machine, Table, Text, Thread, Trouble, Value};
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
@@ -16,6 +16,18 @@ impl Machine for Vm<'_> {
 
     fn call(&mut self, function: &Value, arguments: Vec<Value>) -> Result<Vec<Value>, Trouble> {
         self.run(function, arguments)
+    }
+
+    fn resume(&mut self, thread: &Rc<Thread>, values: Vec<Value>) -> Result<Vec<Value>, Trouble> {
+        self.switch_to(thread, values)
+    }
+
+    fn suspend(&mut self, values: Vec<Value>) -> Trouble {
+        self.leave_with(values)
+    }
+
+    fn running(&self) -> Option<Rc<Thread>> {
+        self.running.as_ref().map(|running| running.thread.clone())
     }
 
     fn ask_host(&mut self, name: &str, arguments: Vec<Value>) -> Result<Vec<Value>, Trouble> {

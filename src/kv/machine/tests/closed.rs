@@ -17,7 +17,7 @@ const DIGESTS: [&str; LEVEL_NEWEST as usize] = [
     "9184c562", "9184c562", "ed3227b3", "ed3227b3", "ed3227b3", "9005d060", "5aaa7cab", "5aaa7cab",
     "5aaa7cab", "5aaa7cab", "5aaa7cab", "306ad9e5", "306ad9e5", "306ad9e5", "a3048de4", "a3048de4",
     "a3048de4", "a3048de4", "a3048de4", "a3048de4", "a3048de4", "a3048de4", "a3048de4", "a3048de4",
-    "a3048de4",
+    "a3048de4", "a3048de4",
 ];
 
 /// A word of a command, drawn if it is one of the letters that `closed.txt` explains.

@@ -2,6 +2,7 @@
 
 use crate::kv::functions::{FunctionCommand, Policy};
 use crate::kv::machine::tests::{Replica, b, bulk, error, get, parsed, words};
+use crate::kv::script::library;
 use crate::kv::{Command, Reply, ScriptCommand};
 use crate::rdb;
 
@@ -249,6 +250,30 @@ fn a_text_that_is_searched_is_held_once() {
     let at = |level| Replica::new().run_at(level, &script);
     assert!(error(&at(39)).contains("too much memory"));
     assert_eq!(at(40), bulk("x"));
+}
+
+#[test]
+fn scripts_find_coroutine_and_server() {
+    for name in ["coroutine", "server"] {
+        let at = |level, text: String| Replica::new().run_at(level, &parsed(&["EVAL", &text, "0"]));
+        assert!(error(&at(41, format!("return type({name})"))).contains("nonexistent global"));
+        assert_eq!(at(42, format!("return type({name})")), bulk("table"));
+        let listed = [41, 42].map(|level| at(level, format!("return type(rawget(_G, '{name}'))")));
+        assert_eq!(listed, ["nil", "table"].map(bulk));
+    }
+}
+
+#[test]
+fn a_library_of_valkey_is_loaded() {
+    let text = "#!lua name=l\nserver.register_function('f', function(keys) \
+                return {server.call('incr', keys[1]), server == redis, type(server.register_function)} end)";
+    let (mut replica, load) =
+        (Replica::new(), FunctionCommand::Load(b(text), Policy::Append).into());
+    assert_eq!(library::check(text.as_bytes()), Ok(()), "a port takes it");
+    assert!(error(&replica.run_at(41, &load)).contains("nonexistent global variable 'server'"));
+    replica.run_at(42, &load);
+    let reply = replica.run_at(42, &parsed(&["FCALL", "f", "1", "k"]));
+    assert_eq!(reply, Reply::Array(vec![Reply::Integer(1), Reply::Integer(1), bulk("nil")]));
 }
 
 /// Replicas that run different programs would drift apart by a sentence.
