@@ -209,10 +209,9 @@ fn twins_stay_alike(level: u32) {
             assert!(with == least, "level {level}: the rows behind entry {sequence}");
             // A second attempt clears the desk more often, so watched keys get their moments in another order.
             let may_differ = |row: &[u8]| level >= DISCARDING_LEVEL && row.starts_with(b"\0watch");
-            let is_alike = |(one, other): (&(Vec<u8>, Bytes), &(Vec<u8>, Bytes))| {
-                one.0 == other.0 && (one.1 == other.1 || may_differ(&one.0))
-            };
-            let are_alike = with.len() == without.len() && with.iter().zip(&without).all(is_alike);
+            let mut pairs = with.iter().zip(&without);
+            let are_alike = with.len() == without.len()
+                && pairs.all(|(one, other)| one == other || one.0 == other.0 && may_differ(&one.0));
             assert!(are_alike, "level {level}: the rows behind entry {sequence}, without a write");
         }
     }
