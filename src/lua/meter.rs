@@ -31,6 +31,8 @@ pub struct Limits {
     pub counts_whole_texts: bool,
     /// Whether it finds `coroutine`.
     pub has_coroutines: bool,
+    /// Whether a call pays for a function with many registers.
+    pub counts_registers: bool,
     /// Bytes held at a time.
     pub bytes: usize,
 }
@@ -144,6 +146,10 @@ impl Meter {
 
     pub(super) fn has_coroutines(&self) -> bool {
         self.limits.has_coroutines
+    }
+
+    pub(super) fn counts_registers(&self) -> bool {
+        self.limits.counts_registers
     }
 
     /// Whether a function may gather so many values to return.

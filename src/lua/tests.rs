@@ -33,6 +33,7 @@ const LIMITS: Limits = Limits {
     follows_lua: true,
     counts_whole_texts: false,
     has_coroutines: true,
+    counts_registers: true,
     bytes: 16 * 1024 * 1024,
 };
 
@@ -415,6 +416,18 @@ fn what_one_step_goes_through_counts() {
             "pcall(table.sort, t)"
         ]
     );
+}
+
+#[test]
+fn a_call_pays_for_many_registers() {
+    for (names, counts_registers, ends) in
+        [(190, true, true), (190, false, false), (30, true, false)]
+    {
+        let names = vec!["v"; names].join(",");
+        let script = format!("local function f() local {names} end for _ = 1, 1e4 do f() end");
+        let limits = Limits { effort: 100_000, counts_registers, ..LIMITS };
+        assert_eq!(run_within(limits, &script).is_err(), ends, "{script}");
+    }
 }
 
 #[test]

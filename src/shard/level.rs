@@ -48,7 +48,7 @@
 //! | 39 | entries of version 33; a recovery forgets watches; a page of a move needs room only for the replies that it adds; `DIR/table`, `ages` and `boots` have checksums |
 //! | 40 | entries of version 34; comparisons, keys, `tonumber`, `gmatch` and `cmsgpack` count only the [part of a text](crate::lua::Limits::counts_whole_texts) that they look at |
 //! | 41 | entries of version 35; a transaction that writes and meets a limit is discarded; to be taken back does not count as being ended |
-//! | 42 | entries of version 36; scripts find `coroutine`, and `redis` as `server` too |
+//! | 42 | entries of version 36; scripts find `coroutine`, and `redis` as `server` too; a call pays for many registers |
 
 /// The newest level that this program knows.
 pub const LEVEL_NEWEST: u32 = 42;

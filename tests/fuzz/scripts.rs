@@ -14,6 +14,7 @@ const LIMITS: Limits = Limits {
     follows_lua: true,
     counts_whole_texts: false,
     has_coroutines: true,
+    counts_registers: true,
     bytes: 4 * 1024 * 1024,
 };
 

@@ -33,6 +33,7 @@ const LIMITS: Limits = Limits {
     follows_lua: true,
     counts_whole_texts: false,
     has_coroutines: true,
+    counts_registers: true,
     bytes: 64 * 1024 * 1024,
 };
 /// The first feature level at which effort has a limit.
@@ -48,6 +49,7 @@ const RESULTS_LEVEL: u32 = 20;
 const FOLLOWING_LEVEL: u32 = 33;
 /// The first that no longer [counts whole texts](Limits::counts_whole_texts).
 const PARTS_LEVEL: u32 = 40;
+/// The first that [has coroutines](Limits::has_coroutines), and [counts registers](Limits::counts_registers).
 const COROUTINES_LEVEL: u32 = 42;
 
 /// The first feature level with [`Reply::BigNumber`].
@@ -163,6 +165,7 @@ fn at_level(limits: Limits, level: u32) -> Limits {
         follows_lua: level >= FOLLOWING_LEVEL,
         counts_whole_texts: level < PARTS_LEVEL,
         has_coroutines: level >= COROUTINES_LEVEL,
+        counts_registers: level >= COROUTINES_LEVEL,
         ..limits
     }
 }

@@ -98,7 +98,7 @@ fn so_are_coroutines() {
     let script = "local function deep(n) return n > 0 and deep(n - 1) + 1 or coroutine.yield(1, 2) end \
                   local all = {} for i = 1, 20 do all[i] = coroutine.wrap(deep) all[i](i) end \
                   return all[20](1), coroutine.resume(coroutine.create(deep))";
-    assert_eq!(least(script, LIMITS), [1_936, 551, 46_465]);
+    assert_eq!(least(script, LIMITS), [1_936, 551, 77_425]);
 }
 
 #[test]

@@ -48,7 +48,7 @@ impl Drop for Rest {
 }
 
 /// Calls that wait, and their registers. Those that run have limits of their own, but any number may wait: these count
-/// as held.
+/// as held, with the room that they may have.
 pub(in crate::lua) struct Calls {
     stack: Vec<Value>,
     frames: Vec<Frame>,
@@ -63,7 +63,7 @@ impl Calls {
         frames: &mut Vec<Frame>,
     ) -> Result<Self, Excess> {
         let held = Account::new(meter);
-        held.hold(stack.len() * VALUE_BYTES + frames.len() * FRAME_BYTES)?;
+        held.hold(2 * (stack.len() * VALUE_BYTES + frames.len() * FRAME_BYTES))?;
         Ok(Self { stack: take_fitted(stack), frames: take_fitted(frames), _held: held })
     }
 

@@ -1,6 +1,7 @@
 //! Calls: how they begin and end, and where their arguments and results stand.
 
 use super::Vm;
+use crate::effort::Cost;
 use crate::lua::code::ALL;
 use crate::lua::meter::Excess;
 use crate::lua::value::{Arguments, Body, Code, Frame, Function, Native, Rest, Trouble, Value};
@@ -15,6 +16,9 @@ const STACK_MAX: usize = 1_000_000;
 const DEPTH_MAX: usize = 100;
 /// A call moves so many values in a step.
 const VALUES_PER_STEP: usize = 4;
+/// The step of a call pays for so many registers. Each further one takes so many units: in deep calls it is fresh memory.
+const REGISTERS_PAID: usize = 32;
+const REGISTER_UNITS: u64 = 2;
 /// Room for so many values is kept between calls: less would have to grow.
 const SPARE: RangeInclusive<usize> = 4..=64;
 
@@ -145,6 +149,10 @@ impl Vm<'_> {
     ) -> Result<(), Trouble> {
         if self.frames.len() >= FRAMES_MAX {
             return Err("stack overflow".into());
+        }
+        if code.function.registers > REGISTERS_PAID && self.meter.counts_registers() {
+            let further = (code.function.registers - REGISTERS_PAID) as u64;
+            self.meter.spend(Cost::Units(further * REGISTER_UNITS));
         }
         let (base, parameters) = (at + 1, usize::from(code.function.parameters));
         let behind = base + parameters;
