@@ -94,6 +94,8 @@ pub const OPEN_TABLES_MAX: usize = 900;
 
 /// Client connections of one node on its two Redis ports together; fewer where descriptors are few.
 pub const CONNECTIONS_MAX: usize = 10_000;
+/// Lines of `redis.log` that a node writes in ten seconds.
+pub const SCRIPT_LINES_MAX: usize = 100;
 /// Commands of one pipeline taken as one batch; the rest waits in the socket, or is read ahead.
 pub const PIPELINE_COMMANDS_MAX: usize = 1024;
 /// Bytes of one pipeline taken as one batch, unless a single command is larger.

@@ -9,8 +9,10 @@ use crate::actors::porter;
 use crate::actors::shared::Shared;
 use crate::actors::tallies::{self, Counter};
 use crate::ids::{GroupId, Index, NodeId};
-use crate::kv::{Calls, EventClasses, Interest, News, Notices};
+use crate::kv::{Calls, EventClasses, Interest, Logged, News, Notices};
+use crate::limits::SCRIPT_LINES_MAX;
 use crate::net::message::{OfClients, PeerMessage, PortMessage, Tally};
+use crate::net::seldom::Seldom;
 use crate::net::turnstile;
 use crate::shard::Table;
 use bytes::Bytes;
@@ -70,6 +72,23 @@ fn tell_calls(shared: &Shared, group: GroupId, index: Index, calls: Calls) {
     }
     for (database, words) in calls.shown {
         shared.monitors.show(database, "lua", words.iter().map(|word| &word[..]));
+    }
+    log(group, calls.logged, calls.unlogged);
+}
+
+fn log(group: GroupId, lines: Vec<Logged>, unlogged: u64) {
+    static SAID: Seldom = Seldom::some(SCRIPT_LINES_MAX);
+    for Logged { script, is_warning, text } in lines {
+        match SAID.again() {
+            Some(more) if is_warning => {
+                tracing::warn!(target: "script", %group, script, more, text)
+            }
+            Some(more) => tracing::info!(target: "script", %group, script, more, text),
+            None => {}
+        }
+    }
+    if unlogged > 0 {
+        SAID.unsaid(unlogged);
     }
 }
 

@@ -1,4 +1,4 @@
-//! The commands that scripts ask for, as statistics, MONITOR and the audit log hear of them.
+//! The commands that scripts ask for, as statistics, MONITOR and the audit log hear of them; and what scripts log.
 
 use super::spec::{Found, Name};
 use bytes::Bytes;
@@ -25,6 +25,17 @@ pub(super) struct Call<'a> {
     pub(super) caught: Option<&'a str>,
 }
 
+/// A line of `redis.log`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Logged {
+    /// The script's digest, or the function's name.
+    pub script: String,
+    /// Else it is a notice.
+    pub is_warning: bool,
+    /// What it says.
+    pub text: String,
+}
+
 /// What is kept of them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Calls {
@@ -36,6 +47,10 @@ pub struct Calls {
     pub flushes: Vec<Found>,
     /// Database and words of each, if anybody is interested.
     pub shown: Vec<(u8, Vec<Bytes>)>,
+    /// The first lines of `redis.log`.
+    pub logged: Vec<Logged>,
+    /// How many more there were.
+    pub unlogged: u64,
 }
 
 impl Calls {

@@ -42,7 +42,7 @@ mod whole;
 mod words;
 
 pub use audience::{AUDIENCE_LEVEL, Audience};
-pub use calls::{Calls, End};
+pub use calls::{Calls, End, Logged};
 pub use command::{
     Command, Condition, Deadline, Describe, ExpireCondition, Expiry, GetExpiry, ScanPage, TtlUnit,
 };

@@ -157,3 +157,29 @@ fn data_in_keys_may_be_longer_than_a_key() {
         });
     }
 }
+
+#[test]
+fn what_a_script_logs_is_said_once_and_floods_nothing() {
+    let cluster = Cluster::start_with(gate::half(), &[]);
+    let mut client = cluster.client(2);
+    for (command, text) in [
+        ("EVAL", "redis.log(redis.LOG_WARNING, 'two\\nlines', {}, 1.5)"),
+        ("EVAL", "redis.log(redis.LOG_VERBOSE, 'verbose')"),
+        ("EVAL", "redis.log(3, 'undone') redis.call('incr', 'k') return ('x'):rep(2^27)"),
+        ("EVAL_RO", "redis.log(redis.LOG_NOTICE, ('long'):rep(1e6))"),
+        ("EVAL", "for i = 1, 1e4 do redis.log(redis.LOG_NOTICE, 'flood') end"),
+    ] {
+        client.command(&[command, text, "0"]);
+    }
+    let lines = |with: &str| {
+        let all = (1..=3).map(|node| cluster.log_of(node)).collect::<String>();
+        let own = all.lines().filter(|line| line.contains("script: ") && line.contains(with));
+        Vec::from_iter(own.map(str::to_owned))
+    };
+    eventually("the last script's lines", || lines("text=\"flood").len() >= 98);
+    assert!(lines("text=\"flood").len() <= 100);
+    let warnings = lines(r#"text="two\nlines 1.5""#);
+    assert!(matches!(&warnings[..], [one] if one.contains("WARN")), "{warnings:?}");
+    assert_eq!(lines(&format!("text=\"{}\"", "long".repeat(256))).len(), 1);
+    assert_eq!([lines("verbose"), lines("undone")].concat(), [""; 0]);
+}

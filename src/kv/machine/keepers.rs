@@ -7,7 +7,7 @@ use crate::controls::{Control, active, wall};
 use crate::effort::Cost;
 use crate::ids::Bucket;
 use crate::kv::acl::Rights;
-use crate::kv::calls::Call;
+use crate::kv::calls::{Call, Logged};
 use crate::kv::command::Command;
 use crate::kv::entry::REVERTIBLE_LEVEL;
 use crate::kv::eval::{Digest, Eval};
@@ -48,6 +48,10 @@ impl<R: Rows> Keeper for Writing<'_, R> {
 
     fn note(&self, call: &Call<'_>) {
         self.machine.note(call);
+    }
+
+    fn log(&self, line: &dyn Fn() -> Logged) {
+        self.machine.notes.logged(line);
     }
 
     fn work(&mut self) -> u64 {
@@ -112,6 +116,10 @@ impl<R: Rows> Keeper for Reading<'_, R> {
 
     fn note(&self, call: &Call<'_>) {
         self.machine.note(call);
+    }
+
+    fn log(&self, line: &dyn Fn() -> Logged) {
+        self.machine.notes.logged(line);
     }
 
     fn work(&mut self) -> u64 {

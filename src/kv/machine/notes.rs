@@ -1,8 +1,9 @@
 //! Notes what happens to keys, as far as anybody is interested. Replicas differ in that, so no
 //! reply and no row may depend on it.
 
-use crate::kv::calls::{Call, Calls, End};
+use crate::kv::calls::{Call, Calls, End, Logged};
 use crate::kv::events::{Class, Interest, KeyEvent, Notices};
+use crate::limits::SCRIPT_LINES_MAX;
 use bytes::Bytes;
 use std::cell::{Cell, RefCell};
 
@@ -28,7 +29,7 @@ pub(super) struct Notes {
 
 /// What had been noted at some point: of the long lists their lengths alone.
 pub(super) struct Noted {
-    lengths: [usize; 3],
+    lengths: [usize; 4],
     rest: Notices,
     bytes: usize,
 }
@@ -120,6 +121,16 @@ impl Notes {
         }
     }
 
+    /// A script has logged this.
+    pub(super) fn logged(&self, line: &dyn Fn() -> Logged) {
+        let calls = &mut self.notices.borrow_mut().calls;
+        if calls.logged.len() < SCRIPT_LINES_MAX {
+            calls.logged.push(line());
+        } else {
+            calls.unlogged += 1;
+        }
+    }
+
     pub(super) fn take(&self) -> Notices {
         self.bytes.set(0);
         self.notices.take()
@@ -127,11 +138,18 @@ impl Notes {
 
     pub(super) fn noted(&mut self) -> Noted {
         let notices = self.notices.get_mut();
-        let Calls { counts, errors, flushes, shown } = &notices.calls;
+        let Calls { counts, errors, flushes, shown, logged, .. } = &notices.calls;
         let (counts, errors, flushes) = (counts.clone(), errors.clone(), flushes.clone());
-        let calls = Calls { counts, errors, flushes, shown: Vec::new() };
+        let calls = Calls {
+            counts,
+            errors,
+            flushes,
+            shown: Vec::new(),
+            logged: Vec::new(),
+            ..notices.calls
+        };
         Noted {
-            lengths: [notices.events.len(), notices.changed.len(), shown.len()],
+            lengths: [notices.events.len(), notices.changed.len(), shown.len(), logged.len()],
             rest: Notices { events: Vec::new(), changed: Vec::new(), calls, ..*notices },
             bytes: self.bytes.get(),
         }
@@ -139,15 +157,17 @@ impl Notes {
 
     /// What was noted since has not happened.
     pub(super) fn revert(&mut self, to: &Noted) {
-        let Notices { mut events, mut changed, calls: Calls { mut shown, .. }, .. } = self.take();
+        let Notices { mut events, mut changed, calls, .. } = self.take();
+        let Calls { mut shown, mut logged, .. } = calls;
         events.truncate(to.lengths[0]);
         changed.truncate(to.lengths[1]);
         shown.truncate(to.lengths[2]);
+        logged.truncate(to.lengths[3]);
         let rest = to.rest.clone();
         self.notices.replace(Notices {
             events,
             changed,
-            calls: Calls { shown, ..rest.calls },
+            calls: Calls { shown, logged, ..rest.calls },
             ..rest
         });
         self.bytes.set(to.bytes);

@@ -1,10 +1,10 @@
 //! `redis`, as a script finds it.
 
-use super::Keeper;
 use super::info::{self, INFO_LEVEL};
 use super::offers::{REDIS, REDIS_OF_CALLS, REDIS_OF_FUNCTIONS, is_variable, variables};
 use super::registry::Registry;
 use super::values::Maker;
+use super::{Keeper, logging, name_of};
 use crate::chance::Chance;
 use crate::effort::Cost;
 use crate::kv::acl::Rights;
@@ -451,7 +451,8 @@ impl Host for Redis<'_> {
             ("setresp", [_]) => return refuse("RESP version must be 2 or 3."),
             ("setresp", _) => return refuse("redis.setresp() requires one argument."),
             ("log", [] | [_]) => return refuse("redis.log() requires two arguments or more."),
-            ("log", [Value::Number(level), ..]) if (0.0..=3.0).contains(level) => {
+            ("log", [Value::Number(level), words @ ..]) if (0.0..=3.0).contains(level) => {
+                logging::log(self.keeper, || name_of(self.function, self.eval), *level, words);
                 return Ok(Vec::new());
             }
             ("log", _) => return refuse("Invalid debug level."),

@@ -3,6 +3,7 @@
 mod host;
 mod info;
 pub(in crate::kv) mod library;
+mod logging;
 mod offers;
 mod registry;
 mod values;
@@ -10,7 +11,7 @@ mod values;
 use super::acl::Rights;
 use super::answer::{Answer, DamagedRow, Fault};
 use super::audience::Audience;
-use super::calls::Call;
+use super::calls::{Call, Logged};
 use super::command::Command;
 use super::eval::{Digest, Eval, Prepared};
 use super::exceeded;
@@ -18,6 +19,7 @@ use super::reply::{Reply, ReplyError};
 use crate::database;
 use crate::effort::Cost;
 use crate::lua::{Limits, Run, Trouble, Value, show_number};
+use bytes::Bytes;
 use host::Redis;
 use values::Shown;
 
@@ -65,6 +67,8 @@ pub(in crate::kv) trait Keeper {
     fn carry(&mut self, command: &Command) -> Answer;
     /// Hears what became of a command as the script wrote it.
     fn note(&self, call: &Call<'_>);
+    /// Hears of a line for the log, which is made only if there is room for it.
+    fn log(&self, line: &dyn Fn() -> Logged);
     /// Steps that commands have cost since this was asked last, besides words and replies.
     fn work(&mut self) -> u64;
     /// The same in units of [`crate::effort`].
@@ -132,8 +136,7 @@ pub(in crate::kv) fn run(
         }
         Err(trouble) => {
             ran_away = matches!(trouble, Trouble::Excess(_));
-            let function = prepared.function.as_ref().map(|name| name.escape_ascii().to_string());
-            Err(ended(&function.unwrap_or_else(|| eval.name.to_string()), &run, trouble))
+            Err(ended(&name_of(prepared.function.as_ref(), eval), &run, trouble))
         }
     });
     let Redis { damage, mut news, effort, has_written, limit, .. } = redis;
@@ -152,6 +155,11 @@ pub(in crate::kv) fn run(
         news.clear();
     }
     Ok(if news.is_empty() { reply } else { Reply::Published(news, Box::new(reply)) })
+}
+
+/// What errors and the log call it.
+fn name_of(function: Option<&Bytes>, eval: &Eval) -> String {
+    function.map_or_else(|| eval.name.to_string(), |name| name.escape_ascii().to_string())
 }
 
 /// These limits as the entries of a feature level have them.

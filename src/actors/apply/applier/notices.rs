@@ -29,7 +29,7 @@ impl<S: ApplySink> Applier<S> {
         if !is_own {
             let Notices { changed, all_changed, flushed, calls, .. } = notices;
             // Shown and audited by every replica: the leader that proposed an entry may never apply it.
-            let calls = Calls { counts: Vec::new(), errors: Vec::new(), ..calls };
+            let calls = Calls { flushes: calls.flushes, shown: calls.shown, ..Calls::default() };
             notices = Notices { changed, all_changed, flushed, calls, ..Notices::default() };
         }
         if notices != Notices::default() {
