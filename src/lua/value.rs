@@ -1,11 +1,11 @@
 //! Values of Lua: text, tables, functions, coroutines, and the variables that functions share.
 
+mod calls;
 mod fields;
 mod function;
 mod ordered;
 mod slots;
 mod table;
-mod thread;
 
 use super::code;
 use super::meter::{Account, Excess, Meter, Part};
@@ -20,8 +20,6 @@ use std::fmt;
 use std::mem::ManuallyDrop;
 use std::rc::Rc;
 use std::sync::Arc;
-pub use thread::Thread;
-pub(super) use thread::{Calls, Frame, Rest, Status};
 
 /// A value. It is two whole words, which the compiler can keep in registers.
 #[derive(Debug, Default)]
@@ -404,6 +402,52 @@ pub(super) struct Code {
 pub struct Shared {
     value: RefCell<Value>,
     meter: Rc<Meter>,
+}
+
+/// A call of a function of the script.
+pub(super) struct Frame {
+    pub(super) function: Rc<Function>,
+    pub(super) code: Rc<Code>,
+    /// The next instruction.
+    pub(super) at: usize,
+    pub(super) base: usize,
+    /// Arguments beyond the parameters.
+    pub(super) rest: Rest,
+    pub(super) wanted: u8,
+}
+
+/// Values that a call has for as long as it lasts.
+#[derive(Default)]
+pub(super) struct Rest {
+    pub(super) values: Vec<Value>,
+    meter: Option<Rc<Meter>>,
+}
+
+/// Calls that wait, and their registers. Those that run have limits of their own, but any number may wait: these count
+/// as held, with the room that they may have.
+pub(super) struct Calls {
+    stack: Vec<Value>,
+    frames: Vec<Frame>,
+    _held: Account,
+}
+
+/// What a coroutine does.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Status {
+    Suspended,
+    Running,
+    /// It has resumed another.
+    Normal,
+    Dead,
+}
+
+/// A coroutine.
+pub struct Thread {
+    pub(super) name: u64,
+    pub(super) status: Cell<Status>,
+    /// While it is suspended. At first its function is in the only register.
+    pub(super) calls: Cell<Option<Calls>>,
+    account: Account,
 }
 
 impl Value {

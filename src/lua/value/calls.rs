@@ -1,6 +1,6 @@
-//! Calls that are under way, and coroutines, which keep theirs while they do not run.
+//! Calls that are under way, and coroutines, which keep theirs while they do not run: how these count, and go.
 
-use super::{Code, Function, Value};
+use super::{Calls, Frame, Rest, Status, Thread, Value};
 use crate::lua::meter::{Account, Excess, Meter, Part};
 use std::cell::Cell;
 use std::fmt;
@@ -12,25 +12,6 @@ const FRAME_BYTES: usize = 80;
 const VALUE_BYTES: usize = 16;
 /// Calls that wait have room for so many more registers and frames than twice theirs, at most.
 const SPARE: usize = 4;
-
-/// A call of a function of the script.
-pub(in crate::lua) struct Frame {
-    pub(in crate::lua) function: Rc<Function>,
-    pub(in crate::lua) code: Rc<Code>,
-    /// The next instruction.
-    pub(in crate::lua) at: usize,
-    pub(in crate::lua) base: usize,
-    /// Arguments beyond the parameters.
-    pub(in crate::lua) rest: Rest,
-    pub(in crate::lua) wanted: u8,
-}
-
-/// Values that a call has for as long as it lasts.
-#[derive(Default)]
-pub(in crate::lua) struct Rest {
-    pub(in crate::lua) values: Vec<Value>,
-    meter: Option<Rc<Meter>>,
-}
 
 impl Rest {
     pub(in crate::lua) fn new(values: Vec<Value>, meter: &Rc<Meter>) -> Result<Self, Excess> {
@@ -45,14 +26,6 @@ impl Drop for Rest {
             meter.release(self.values.len() * VALUE_BYTES);
         }
     }
-}
-
-/// Calls that wait, and their registers. Those that run have limits of their own, but any number may wait: these count
-/// as held, with the room that they may have.
-pub(in crate::lua) struct Calls {
-    stack: Vec<Value>,
-    frames: Vec<Frame>,
-    _held: Account,
 }
 
 impl Calls {
@@ -86,16 +59,6 @@ impl Part for Calls {
     fn empty(&self) {}
 }
 
-/// What a coroutine does.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::lua) enum Status {
-    Suspended,
-    Running,
-    /// It has resumed another.
-    Normal,
-    Dead,
-}
-
 impl Status {
     pub(in crate::lua) fn name(self) -> &'static str {
         match self {
@@ -105,15 +68,6 @@ impl Status {
             Self::Dead => "dead",
         }
     }
-}
-
-/// A coroutine.
-pub struct Thread {
-    pub(in crate::lua) name: u64,
-    pub(in crate::lua) status: Cell<Status>,
-    /// While it is suspended. At first its function is in the only register.
-    pub(in crate::lua) calls: Cell<Option<Calls>>,
-    account: Account,
 }
 
 impl Thread {
